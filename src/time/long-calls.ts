@@ -1,5 +1,6 @@
 // Remembers the calls of application code that were stopped or slow. It names them for operators, and refuses the repeats
-// of stopped calls, because each would stall the node again. Code that loops for every id gets a backoff as a whole.
+// of stopped calls, because each would stall the node again. A backoff for all ids also refuses correct calls, so code
+// gets one only if it seems to loop for every id, or if its stops keep the node frozen most of the time.
 import { LRUCache } from 'lru-cache'
 import type { Clock } from '../core/clock.ts'
 import { type CodeCall, describeCall, type StoppedDetails } from '../core/code/watched-calls.ts'
@@ -15,6 +16,10 @@ const shownMax = 10
 /** The first backoff, as a multiple of the limit. It doubles with each further stop. */
 const backoffFactor = 3
 const backoffMsMax = 3600_000
+/** More new inputs than this, stopped without a call that returns between them, suggest a loop for every id. */
+const inRowMax = 3
+/** The node may be frozen for this many limits longer than it runs between the stops. */
+const excessMax = 5
 const inputsMax = 1000
 const dataIdsMax = 100
 
@@ -48,12 +53,14 @@ interface Stops extends Pick<CodeCall, 'definition' | 'id'> {
   readonly backoffUntilMs: number
 }
 
-/** The stops of one kind of call. Only the first stop at each input of an id counts, because it then has its own backoff. */
+/** The stops of one kind of call. */
 interface KindStops extends Pick<CodeCall, 'definition'> {
   readonly limitMs: number
-  /** The backoffs since a call of this kind last returned. */
-  readonly backoffs: number
-  /** The time of the stop, if it has caused no backoff. */
+  /** The inputs that were stopped for the first time since a call of this kind last returned. */
+  readonly inRow: number
+  /** The frozen time minus the time in which calls could run, in limits. It is at most {@link excessMax}. */
+  readonly excess: number
+  /** The time of the last stop, if it has caused no backoff. */
   readonly backoffUntilMs: number
   /** The calls that have begun since that stop. */
   calls: number
@@ -82,16 +89,23 @@ export function createLongCalls({ clock, log }: { readonly clock: Clock; readonl
     return new GlynError('AGGREGATE_FAILED', text, { details: { stoppedAfterMs } satisfies StoppedDetails })
   }
 
-  /** A stop causes a backoff if it follows another one directly, or soon. */
-  function countStop(call: CodeCall, limitMs: number): void {
+  /** The repeated stop of an input freezes the node too, but says nothing about other ids. */
+  function countStop(call: CodeCall, limitMs: number, isRepeat: boolean): void {
     const earlier = kinds.get(kindKeyOf(call))
-    const isInRow = earlier?.calls === 1
-    const isSoon =
-      earlier !== undefined && clock.now() - limitMs < earlier.backoffUntilMs + backoffAfterStop(limitMs, 0)
-    const backoffs = isInRow ? earlier.backoffs + 1 : Number(isSoon)
-    const backoffUntilMs = clock.now() + (backoffs === 0 ? 0 : backoffAfterStop(limitMs, backoffs - 1))
-    const { definition } = call
-    kinds.set(kindKeyOf(call), { definition, limitMs, backoffs, backoffUntilMs, calls: 0 })
+    const inRow = (earlier?.calls === 1 ? earlier.inRow : 0) + Number(!isRepeat)
+    const runningMs = Math.max(0, clock.now() - limitMs - (earlier?.backoffUntilMs ?? 0))
+    const excess = Math.max(0, (earlier?.excess ?? 0) - runningMs / limitMs) + 1
+    let backoffMs = 0
+    if (!isRepeat && inRow > inRowMax) backoffMs = backoffAfterStop(limitMs, inRow - inRowMax - 1)
+    else if (excess > excessMax) backoffMs = backoffAfterStop(limitMs, 0)
+    kinds.set(kindKeyOf(call), {
+      definition: call.definition,
+      limitMs,
+      inRow,
+      excess: Math.min(excess, excessMax),
+      backoffUntilMs: clock.now() + backoffMs,
+      calls: 0,
+    })
   }
 
   /** `stopped` names the call that has caused the backoff. */
@@ -120,7 +134,7 @@ export function createLongCalls({ clock, log }: { readonly clock: Clock; readonl
         dataIds: dataId === undefined ? dataIds : [dataId, ...dataIds].slice(0, dataIdsMax),
         backoffUntilMs: clock.now() + backoffAfterStop(limitMs, count),
       })
-      if (count === 0 && call.kind !== undefined) countStop(call, limitMs)
+      if (call.kind !== undefined) countStop(call, limitMs, count > 0)
       show(call, true, limitMs)
       const error = failure(name, limitMs)
       log.error({ definition, id, input }, `code: ${error.message}`)

@@ -378,9 +378,9 @@ t.test('a correlate that always loops gets a backoff that doubles', t =>
     const stalls: Stall[] = []
     const { node } = await correlateHistory(world, stalls, () => true)
     await world.advance(25_000)
-    t.equal(stalls.length, 2)
+    t.equal(stalls.length, 4)
     await world.advance(400_000)
-    t.equal(stalls.length, 5, 'it was tried again after 30 s, 60 s and 120 s')
+    t.equal(stalls.length, 7, 'it was tried again after 30 s, 60 s and 120 s')
     t.match((await findingsOf(node)).problems, /did not return within 10 s/)
   }),
 )
@@ -388,12 +388,12 @@ t.test('a correlate that always loops gets a backoff that doubles', t =>
 t.test('the events that wait for the backoff of correlate are not parked', t =>
   onVirtualTime(t, async world => {
     const stalls: Stall[] = []
-    const { node, reached } = await correlateHistory(world, stalls, id => id < 3)
+    const { node, reached } = await correlateHistory(world, stalls, id => id < 6)
     await world.advance(600_000)
     const parked = await node.processes.refused('reminders')
     t.same(
       { stalls: stalls.length, parked: parked.length, reached: reached.size },
-      { stalls: 3, parked: 3, reached: 17 },
+      { stalls: 6, parked: 6, reached: 14 },
     )
   }),
 )
@@ -414,11 +414,11 @@ t.test('a react that always loops gets a backoff, and its other events wait for 
       Array.from({ length: 20 }, (_, id) => node.execute('loan', `l-${id}`, pay(), { timeoutMs: 600_000 })),
     )
     await world.advance(100_000)
-    t.equal(stalls.length, 3, 'it was tried again after 30 s')
+    t.equal(stalls.length, 5, 'it was tried again after 30 s')
     t.match((await findingsOf(node)).problems, /did not return within 10 s|was stopped/)
     isFixed = true
     await world.advance(200_000)
-    t.same([(await node.processes.refused('reminders')).length, reached.size], [3, 17])
+    t.same([(await node.processes.refused('reminders')).length, reached.size], [5, 15])
   }),
 )
 
@@ -431,19 +431,54 @@ t.test('a command that loops for every id gets a backoff, and other commands con
         ({ type }) => type,
         ({ code, details }) => `${code} ${details.retryAfterMs ?? 0}`,
       )
-    t.equal(await codeOf('l-1', looping), 'AGGREGATE_FAILED 0')
-    t.equal(await codeOf('good', pay()), 'accepted', 'one stop concerns only its id')
-    t.equal(await codeOf('l-2', looping), 'AGGREGATE_FAILED 0')
-    t.equal(await codeOf('l-3', looping), 'UNAVAILABLE 30000')
+    for (const id of ['l-1', 'l-2', 'l-3', 'l-4']) t.equal(await codeOf(id, looping), 'AGGREGATE_FAILED 0')
+    t.equal(await codeOf('l-5', looping), 'UNAVAILABLE 30000')
     await world.advance(30_000)
-    t.equal(await codeOf('l-3', looping), 'AGGREGATE_FAILED 0')
-    t.equal(await codeOf('l-4', looping), 'UNAVAILABLE 60000')
-    t.equal(await codeOf('l-4', { type: 'Cancel', data: {} }), 'accepted')
+    t.equal(await codeOf('l-5', looping), 'AGGREGATE_FAILED 0')
+    t.equal(await codeOf('l-6', looping), 'UNAVAILABLE 60000')
+    t.equal(await codeOf('l-6', { type: 'Cancel', data: {} }), 'accepted')
     await world.advance(120_000)
     t.equal(await codeOf('good', pay()), 'accepted')
-    t.equal(await codeOf('l-5', looping), 'AGGREGATE_FAILED 0')
+    t.equal(await codeOf('l-7', looping), 'AGGREGATE_FAILED 0')
     t.equal(await codeOf('good', pay()), 'accepted', 'a rare loop blocks no other id')
-    t.equal(stalls.length, 4)
+    t.equal(stalls.length, 6)
+  }),
+)
+
+/** Sends a command every 100 ms for half a minute, with a limit of 1 s. Returns how many correct commands were refused. */
+async function sendMixed(world: World, stalls: Stall[], loopingIdAt: (turn: number) => string | undefined) {
+  const node = await start(world, 'a', stalls, { codeTimeoutMs: 1000 })
+  const endMs = world.clock.now() + 30_000
+  let refused = 0
+  for (let turn = 0; world.clock.now() < endMs; turn += 1) {
+    const id = loopingIdAt(turn)
+    const stopsBefore = stalls.length
+    await node.execute('loan', id ?? `good-${turn}`, id === undefined ? pay() : looping).catch(() => {
+      if (id === undefined) refused += 1
+    })
+    await world.advance(stalls.length > stopsBefore ? 1100 : 100)
+  }
+  return refused
+}
+
+for (const [what, loopingIdAt] of Object.entries({
+  'two ids that are stopped once': turn => ({ 5: 'bad-1', 10: 'bad-2' })[turn],
+  'three ids that keep coming in a row': turn => (turn % 10 < 3 ? `bad-${turn % 10}` : undefined),
+  'a new id every three seconds': turn => (turn % 20 === 0 ? `bad-${turn}` : undefined),
+}))
+  t.test(`a loop for ${what} refuses no other id`, t =>
+    onVirtualTime(t, async world => {
+      const stalls: Stall[] = []
+      t.equal(await sendMixed(world, stalls, loopingIdAt), 0)
+      t.ok(stalls.length >= 2)
+    }),
+  )
+
+t.test('a loop for every second id cannot keep the node frozen', t =>
+  onVirtualTime(t, async world => {
+    const stalls: Stall[] = []
+    await sendMixed(world, stalls, turn => (turn % 2 === 0 ? `bad-${turn}` : undefined))
+    t.ok(stalls.length <= 15, `it was frozen for ${stalls.length} of 30 s`)
   }),
 )
 
@@ -451,46 +486,77 @@ t.test('an apply that loops in many replays gets a backoff, which quarantines no
   onVirtualTime(t, async world => {
     const stalls: Stall[] = []
     const old = await start(world, 'a', stalls)
-    for (const id of ['l-1', 'l-2', 'l-3']) await old.execute('loan', id, pay({ bad: id !== 'l-3' }))
+    const bad = ['l-1', 'l-2', 'l-3', 'l-4']
+    for (const id of [...bad, 'good']) await old.execute('loan', id, pay({ bad: id !== 'good' }))
     await world.stop('a')
     const apply = (state, { data }) => (data.bad ? loop() : state)
     const node = await start(world, 'a', stalls, { aggregates: [{ ...loan, apply }] })
     const load = (id: string) => node.loadAggregate('loan', id, { timeoutMs: 20_000 })
-    for (const id of ['l-1', 'l-2']) await t.rejects(load(id), { code: 'AGGREGATE_QUARANTINED' })
-    await t.rejects(load('l-3'), {
+    for (const id of bad) await t.rejects(load(id), { code: 'AGGREGATE_QUARANTINED' })
+    await t.rejects(load('good'), {
       code: 'UNAVAILABLE',
       message: /the same code for other ids did not return/,
     })
     await world.advance(30_000)
-    t.match(await load('l-3'), { sequence: 1 })
+    t.match(await load('good'), { sequence: 1 })
+  }),
+)
+
+/** Starts a node whose `may` loops for names with `mallory`, and whose condition loops for `trudy`. */
+async function startWithLoopingRules(world: World, stalls: Stall[]) {
+  const users = defineUsers({
+    jwt: { ...rules.jwt, jwks: { keys: [provider.jwk] } },
+    may({ sub }, allow) {
+      if (sub.startsWith('mallory')) loop()
+      return [
+        allow.load(
+          loan,
+          allow.idsWhere(loan, () => sub !== 'trudy' || loop()),
+        ),
+      ]
+    },
+  })
+  const node = await start(world, 'a', stalls, { users })
+  return async function rightsOf(sub: string, id = 'l') {
+    await world.advance(limitMs + 1000)
+    await node.execute('loan', id, pay())
+    const exp = world.clock.wallTime() / 1000 + 3600
+    const session = await world.outside(async () =>
+      node[usersField].sessionOf(await provider.sign({ sub, exp })),
+    )
+    return await session.rightsFor({ verb: 'load', about: { type: 'loan', id } })
+  }
+}
+
+t.test('rules that loop for a few users refuse no other, and get a backoff if they loop for all', t =>
+  onVirtualTime(t, async world => {
+    const stalls: Stall[] = []
+    const rightsOf = await startWithLoopingRules(world, stalls)
+    const failed = { code: 'PLUGIN_FAILED', message: /was stopped/ }
+    for (const user of [1, 2, 3]) await t.rejects(rightsOf(`mallory-${user}`), failed)
+    t.equal((await rightsOf('ann')).length, 1)
+    await world.advance(60_000)
+    for (const user of [4, 5, 6, 7]) await t.rejects(rightsOf(`mallory-${user}`), failed)
+    await t.rejects(rightsOf('mallory-8'), { code: 'PLUGIN_FAILED', message: /the same code for other ids/ })
+    t.equal(stalls.length, 7)
+    await world.advance(30_000)
+    t.equal((await rightsOf('bob')).length, 1)
+  }),
+)
+
+t.test('a condition that loops for every aggregate gets a backoff', t =>
+  onVirtualTime(t, async world => {
+    const stalls: Stall[] = []
+    const rightsOf = await startWithLoopingRules(world, stalls)
+    for (let id = 0; id < 12; id += 1) t.strictSame(await rightsOf('trudy', `l-${id}`), [])
+    t.equal(stalls.length, 5, 'it was tried again after 30 s')
   }),
 )
 
 t.test('looping rules refuse only their user', t =>
   onVirtualTime(t, async world => {
     const stalls: Stall[] = []
-    const users = defineUsers({
-      jwt: { ...rules.jwt, jwks: { keys: [provider.jwk] } },
-      may({ sub }, allow) {
-        if (sub === 'mallory') loop()
-        return [
-          allow.load(
-            loan,
-            allow.idsWhere(loan, () => sub !== 'trudy' || loop()),
-          ),
-        ]
-      },
-    })
-    const node = await start(world, 'a', stalls, { users })
-    await node.execute('loan', 'l', pay())
-    async function rightsOf(sub: string) {
-      await world.advance(limitMs + 1000)
-      const exp = world.clock.wallTime() / 1000 + 3600
-      const session = await world.outside(async () =>
-        node[usersField].sessionOf(await provider.sign({ sub, exp })),
-      )
-      return await session.rightsFor({ verb: 'load', about: { type: 'loan', id: 'l' } })
-    }
+    const rightsOf = await startWithLoopingRules(world, stalls)
     for (const _ of [1, 2])
       await t.rejects(rightsOf('mallory'), {
         code: 'PLUGIN_FAILED',

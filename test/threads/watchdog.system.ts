@@ -105,8 +105,7 @@ t.test('an embedded node stops a command, and keeps nothing that it has changed'
   const pay = (id: string, instalment: number, timeoutMs: number) =>
     node.execute('loan', id, { type: 'Pay', data: { instalment } }, { timeoutMs })
   await node.loadAggregate('loan', 'bad', { timeoutMs: 60_000 })
-  // A second stop of one command type would cause a backoff for all ids.
-  const first = node.execute('loan', 'first', { type: 'Prepay', data: { instalment: 0 } })
+  const first = node.execute('loan', 'first', { type: 'Pay', data: { instalment: 0 } })
   await t.rejects(first, { code: 'AGGREGATE_FAILED' })
   t.match(await node.loadAggregate('loan', 'new'), { state: { total: { cents: 0 } } })
   const [bad, good] = await Promise.allSettled([pay('bad', 0, 10_000), pay('good', 1, 60_000)])

@@ -25,7 +25,7 @@ export interface CodeCall {
   readonly input: string
   /** Identifies the data of the input, such as a command id. The same data is never tried twice; other data gets a backoff. */
   readonly dataId?: string
-  /** Names the code that it runs, whatever the id, such as `command Pay`. If two ids are stopped, the whole kind gets a backoff. */
+  /** Names the code that it runs, whatever the id, such as `command Pay`. If many ids are stopped, the whole kind gets a backoff. */
   readonly kind?: string | undefined
   /** Discards what the call may have left half changed. */
   readonly onStopped?: () => void

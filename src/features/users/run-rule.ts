@@ -1,6 +1,6 @@
 // Calls the application's code in `config/users.ts`.
 
-import { wasStopped } from '../../core/code/watched-calls.ts'
+import { type CodeCall, wasStopped } from '../../core/code/watched-calls.ts'
 import { fullMessage, GlynError } from '../../core/errors.ts'
 import { errorLocationOf } from '../../core/failures/located-message.ts'
 import type { CodeGuard } from '../../time/code-guard.ts'
@@ -20,12 +20,11 @@ export const rulesDefinition = 'users'
 /** Runs rules for one user within the time limit. Throws PLUGIN_FAILED if they are stopped, and during the backoff. */
 export function limitRule<Result>(
   codeGuard: CodeGuard,
-  subject: string,
-  what: string,
+  rule: Pick<CodeCall, 'id' | 'input' | 'kind'>,
   call: () => Result,
 ): Result {
   try {
-    return codeGuard.run(() => ({ definition: rulesDefinition, id: subject, input: what, kind: what }), call)
+    return codeGuard.run(() => ({ definition: rulesDefinition, ...rule }), call)
   } catch (error) {
     throw wasStopped(error) ? new GlynError('PLUGIN_FAILED', fullMessage(error)) : error
   }

@@ -84,10 +84,11 @@ export class Session implements UserSession {
     if (conditional.length === 0 || coversCall(rights, call)) return rights
     const { states, rules } = this.#parts
     return checkConditions({
-      evaluate: (condition, state) =>
-        limitRule(this.#parts.codeGuard, this.subject, `the condition on ${aggregateName(condition)}`, () =>
-          condition.holds(state),
-        ),
+      evaluate: (condition, state) => {
+        const input = `the condition on ${aggregateName(condition)}`
+        const rule = { id: this.subject, input, kind: `conditions on ${condition.type}` }
+        return limitRule(this.#parts.codeGuard, rule, () => condition.holds(state))
+      },
       candidates: candidatesFor(conditional, call),
       states,
       isOptional,
