@@ -1,6 +1,7 @@
 // Retries or drops one entry in the list of a process manager's dead letters.
 
 import { type CommandPath, createCommandSender } from '../../aggregates/command-path.ts'
+import { createLeaderReads } from '../../aggregates/leader-reads.ts'
 import { hidesReason, type IsPersonal } from '../../aggregates/personal-reasons.ts'
 import type { NodeApi } from '../../api/node-api.ts'
 import type { ParkedEventsApi } from '../../api/readers/consumers-api.ts'
@@ -17,7 +18,7 @@ import { type ActivityStep, isActivityProcess } from '../../readers/activity/act
 import type { ParkedAction } from '../../readers/dead-letters/parked-events.ts'
 import { type RefusedCommand, refusedKey } from '../../readers/dead-letters/refused-commands.ts'
 import { outputAgainId, refusedId } from '../../readers/process/derived-id.ts'
-import { sendAsNew } from '../../readers/process/imported-ids.ts'
+import { mayRepeatImported, ownerOfOutcome, renewed } from '../../readers/process/imported-ids.ts'
 import { instanceType, type Reacted } from '../../readers/process/process-aggregate.ts'
 import { targetFaults } from '../../readers/process/process-sends.ts'
 import {
@@ -62,6 +63,21 @@ export const definedSignal = ({ timeoutMs, signal }: ReturnType<Deadline>): Park
 export function createRefusedAction(needs: RefusedActionsNeeds): RefusedAction {
   const { clock, reactions, upcaster, createCommandId } = needs
   const send = createCommandSender(needs)
+  const leaders = createLeaderReads({ ...needs, host: () => needs.host })
+  const reads: Parameters<typeof ownerOfOutcome>[0] = {
+    readEvent: (...event) => readEvent(needs, ...event),
+    readCommand: (command, options) => leaders.readCommand(command.aggregate, command, options),
+  }
+
+  /** Sends a command of this step as a new one. Returns a rejection if its id may or may not be an imported one. */
+  async function sendAsNew(envelope: CommandEnvelope, step: EventLocator, options: Deadline): Promise<Outcome> {
+    const outcome = await send(envelope, options())
+    const owner = await ownerOfOutcome(reads, { outcome, envelope, step }, options())
+    if (owner === 'own') return outcome
+    if (owner === 'imported') return await send(renewed(envelope), options())
+    const { code, message } = mayRepeatImported
+    return { type: 'rejected', commandId: envelope.commandId, code, message }
+  }
 
   async function settle(name: string, { entry }: RefusedCommand, options: Deadline): Promise<void> {
     const command = { type: 'Settle', data: { entry } }
@@ -119,7 +135,7 @@ export function createRefusedAction(needs: RefusedActionsNeeds): RefusedAction {
     const time = new Date(clock.wallTime()).toISOString()
     let outcome: Outcome | undefined
     try {
-      for (const envelope of envelopes) outcome = await sendAsNew(envelope, one => send(one, options()))
+      for (const envelope of envelopes) outcome = await sendAsNew(envelope, step, options)
     } catch (error) {
       // The command has no outcome yet, so it keeps its id and its position in the list.
       if (!hasCode(error, ...targetFaults)) throw error

@@ -93,7 +93,6 @@ export function sendContextOf(
     steps: createStepStore({ environment, instance, row, closed: runtime.closed }),
     signal,
     isPersonal: row.key !== undefined,
-    eventTimeMs: row.timeMs,
     replays: startFrom === 'beginning' || backfill === true || backfill.length > 0,
     markPersonal,
     senders: runtime.senders,

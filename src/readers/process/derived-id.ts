@@ -42,6 +42,11 @@ export function renewedId(commandId: string, metadata: Metadata): string {
 /** The start of the id of every command that a step of this process has decided. */
 export const outputPrefix = (process: string): string => `${ownIdPrefix}out/${process}/`
 
+const sentPattern = new RegExp(`^${ownIdPrefix}(?:out|again)/([^/]+)/`)
+
+/** Returns the process whose step has decided this command, or undefined for any other command. */
+export const senderOf = (commandId: string): string | undefined => sentPattern.exec(commandId)?.[1]
+
 /**
  * Returns the step that decided a command of this instance, or undefined for any other command. The id of an instance with
  * a very long name is a hash, which counts as decided by its latest step.

@@ -1,14 +1,25 @@
 // An export holds the events of a process manager's commands, but not its instances. After an import, an instance
 // counts its steps from 1 again, so its command can get the id of an imported one. The metadata tells the two apart,
 // because it names the cause of each. A new command is then sent under an id that includes its cause.
+//
+// A removed command shows no cause, and might be an earlier delivery of this very command. Two facts in the log decide:
+//
+//   the tombstone precedes the step | the process has an import mark | the id was used by
+//   yes                             | either                         | an import, because a command follows its step
+//   no                              | no                             | this step
+//   no                              | yes                            | either, so an operator decides
 import type { CommandEnvelope, Metadata } from '../../core/aggregate/command.ts'
 import type { Outcome } from '../../core/aggregate/outcome.ts'
-import { causationName, removedEventType, scheduledForName } from '../../core/aggregate/system-types.ts'
-import { parseEventId, type StoredEvent } from '../../core/events/record.ts'
+import { causationName, removedEventType, restoreName, scheduledForName } from '../../core/aggregate/system-types.ts'
+import { type EventLocator, parseEventId, type StoredEvent } from '../../core/events/record.ts'
 import type { ReactionEnvironment } from '../reactions/reaction.ts'
-import { causeOf, renewedId } from './derived-id.ts'
+import { causeOf, renewedId, senderOf } from './derived-id.ts'
+import { importMark } from './import-mark.ts'
 import type { Reacted } from './instance-state.ts'
 import { scheduleOf } from './instance-timers.ts'
+
+type Reads = Pick<ReactionEnvironment, 'readEvent' | 'readCommand'>
+type ReadOptions = Parameters<Reads['readEvent']>[1]
 
 /** The reason for which a command is listed if it may or may not repeat an imported one. */
 export const mayRepeatImported = {
@@ -19,7 +30,10 @@ export const mayRepeatImported = {
 } as const
 
 /** A removed command shows no cause, so an operator's retry needs the id of the next attempt. */
-export const mayRepeatRemoved = { ...mayRepeatImported, attempt: 2 } as const
+const mayRepeatRemoved = { ...mayRepeatImported, attempt: 2 } as const
+
+/** Chooses the reason for a command that has got this outcome of another one. */
+export const reasonToList = (outcome: Outcome) => (lacksEvents(outcome) ? mayRepeatRemoved : mayRepeatImported)
 
 /** Whether the stored event of a command id has another cause than the command with this metadata. */
 export function hasOtherCause(
@@ -30,29 +44,43 @@ export function hasOtherCause(
   return theirs !== '' && own !== '' && theirs !== own
 }
 
-/** Whether the outcome belongs to an imported command, so that this command has not been executed. */
-export const isOfImported = (outcome: Outcome, { metadata, keepsOutcome }: CommandEnvelope): boolean =>
-  keepsOutcome === true &&
-  outcome.type === 'accepted' &&
-  outcome.replayed &&
-  hasOtherCause(outcome.events[0], metadata)
-
-/** The clocks of two leaders may differ by this much. */
-const clockSkewMsMax = 300_000
+const lacksEvents = (outcome: Outcome): boolean =>
+  outcome.type === 'accepted' && outcome.replayed && outcome.events.length === 0
 
 /**
- * Whether the id's events were removed before `causeMs`, the time of this command's cause, and so belong to an imported
- * command. Only clocks tell that, so the caller lists the command instead of sending it under another id.
+ * Returns the tombstone if the outcome is that of a removed command. Returns `unknown` if that may be so, but a later
+ * removal has taken the event that would show it.
  */
-export async function wasRemovedBefore(
-  { readEvent }: Pick<ReactionEnvironment, 'readEvent'>,
+export async function removalOf(
+  { readEvent }: Pick<Reads, 'readEvent'>,
   outcome: Outcome,
-  causeMs: number,
-  options: Parameters<ReactionEnvironment['readEvent']>[1],
-): Promise<boolean> {
-  if (outcome.type !== 'accepted' || !outcome.replayed || outcome.events.length > 0) return false
-  const [removal] = await readEvent({ aggregate: outcome.aggregate, sequence: outcome.sequence }, options)
-  return removal?.type === removedEventType && removal.timeMs < causeMs - clockSkewMsMax
+  options: ReadOptions,
+): Promise<StoredEvent | 'unknown' | undefined> {
+  if (outcome.type !== 'accepted' || !lacksEvents(outcome) || outcome.sequence === 0) return undefined
+  const [event] = await readEvent({ aggregate: outcome.aggregate, sequence: outcome.sequence }, options)
+  if (event === undefined) return 'unknown'
+  return event.type === removedEventType ? event : undefined
+}
+
+/** Tells whose outcome the command of this step has got. With that of an imported command, it has not been executed. */
+export async function ownerOfOutcome(
+  reads: Reads,
+  { outcome, envelope, step }: { outcome: Outcome; envelope: CommandEnvelope; step: EventLocator },
+  options: ReadOptions,
+): Promise<'own' | 'imported' | 'unknown'> {
+  const process = senderOf(envelope.commandId)
+  if (process === undefined || outcome.type !== 'accepted' || !outcome.replayed) return 'own'
+  if (hasOtherCause(outcome.events[0], envelope.metadata)) return 'imported'
+  const removal = await removalOf(reads, outcome, options)
+  if (removal === undefined) return 'own'
+  const [decision] = await reads.readEvent(step, options)
+  const removedAt = removal === 'unknown' ? undefined : removal.stamp
+  const isEarlier = removedAt !== undefined && decision?.stamp !== undefined && removedAt < decision.stamp
+  // After a restore, a lost step may have sent the same command.
+  if (isEarlier && envelope.metadata[restoreName] === undefined) return 'imported'
+  if (!isEarlier && (await reads.readCommand(importMark(process), options)).length === 0) return 'own'
+  // An earlier delivery may have seen more, and have sent the command as a new one.
+  return (await reads.readCommand(renewed(envelope), options)).length > 0 ? 'imported' : 'unknown'
 }
 
 export const renewed = (envelope: CommandEnvelope): CommandEnvelope => ({
@@ -60,24 +88,15 @@ export const renewed = (envelope: CommandEnvelope): CommandEnvelope => ({
   commandId: renewedId(envelope.commandId, envelope.metadata),
 })
 
-/** Sends a command that repeats no imported one, unless that had the same cause. */
-export async function sendAsNew(
-  envelope: CommandEnvelope,
-  send: (envelope: CommandEnvelope) => Promise<Outcome>,
-): Promise<Outcome> {
-  const outcome = await send(envelope)
-  return isOfImported(outcome, envelope) ? await send(renewed(envelope)) : outcome
-}
-
 /**
  * Judges a step of a process manager that has replayed the events until `replayedUntilMs`. An export lacks timers and
  * rejections, so a replayed step can have another number than it had, and then meets the id of another step.
  */
 export async function judgeStep(
-  { readEvent }: Pick<ReactionEnvironment, 'readEvent'>,
+  { readEvent }: Pick<Reads, 'readEvent'>,
   row: StoredEvent,
   replayedUntilMs: number,
-  options: Parameters<ReactionEnvironment['readEvent']>[1],
+  options: ReadOptions,
 ): Promise<'new' | 'replayed' | 'unknown'> {
   const { [causationName]: eventId = '', [scheduledForName]: date = '' } = JSON.parse(
     row.metadata,
@@ -85,12 +104,14 @@ export async function judgeStep(
   const locator = parseEventId(eventId)
   const [event] = locator === null ? [] : await readEvent(locator, options)
   if (event !== undefined && event.timeMs > replayedUntilMs) return 'new'
-  if (!(Date.parse(date) > replayedUntilMs)) return 'replayed'
+  // A removed event may have been a new one.
+  const asEvent = locator !== null && event === undefined ? 'unknown' : 'replayed'
+  if (!(Date.parse(date) > replayedUntilMs)) return asEvent
   const step = JSON.parse(row.data) as Reacted
   if (step.input.type !== 'timer') return 'unknown'
   const name = scheduleOf(step)
   // The replay has restarted a single timer, which may have fired before the export.
-  if (name === undefined) return 'replayed'
+  if (name === undefined) return asEvent
   // With `again()`, the code may count the firings, and then repeats the earlier ones on new dates.
   return step.timers?.find(timer => timer.name === name)?.again === undefined ? 'new' : 'unknown'
 }

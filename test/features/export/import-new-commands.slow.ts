@@ -13,7 +13,11 @@ import {
   reject,
   send,
 } from '../../../src/index.ts'
+import { importMark } from '../../../src/readers/process/import-mark.ts'
+import { settle, startMember } from '../../support/steering.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
+
+t.setTimeout(120_000)
 
 const signal = new AbortController().signal
 const order = defineAggregate({
@@ -109,25 +113,140 @@ for (const [kind, readers] of [
     })
   })
 
-for (const [kind, readers] of [
-  ['a process manager', payout(atOnce)],
-  [
-    'an activity',
-    { handlers: [defineActivity({ name: 'payout', filter, handle: ({ data }) => credit(data.cents) })] },
-  ],
-])
-  t.test(`the command of ${kind} is listed if the imported one with its id has been removed`, async t => {
-    const first = await runCluster(t, null, readers, (world, node) => pay(world, node, 1))
-    await runCluster(t, first, { ...readers, aggregates: [order, closing] }, async (world, node) => {
-      await node.execute('wallet', 'shop', { type: 'Close', data: {} })
-      await world.advance(600_000)
-      t.notOk((await creditsOf(node)).includes(1), 'the imported event is removed')
-      await pay(world, node, 2, 3000)
-      t.match(await node.processes.refused('payout'), [{ command: 'Credit', code: 'answered_before_import' }])
-      await node.processes.retryRefused('payout', { all: true })
-      t.same((await creditsOf(node)).filter(Boolean), [2])
+const paying = (fields = {}) => ({
+  handlers: [defineActivity({ name: 'payout', filter, handle: ({ data }) => credit(data.cents), ...fields })],
+})
+const withCarry = { aggregates: [order, closing] }
+const amountsOf = async node => (await creditsOf(node)).filter(Boolean)
+const mayRepeat = [{ command: 'Credit', code: 'answered_before_import' }]
+
+/** Returns once the wallet's earlier events are removed. */
+async function closeBooks(world, node, waitMs = 90_000) {
+  await node.execute('wallet', 'shop', { type: 'Close', data: {} })
+  await world.advance(waitMs)
+  if ((await amountsOf(node)).length > 0) throw new Error('the events are not removed')
+}
+
+/** Removes the wallet's events between the next step and the answer to its command, as a long stall of the sender can. */
+function delayNextCredit(world, node, { isExecuted }: { isExecuted: boolean }): Promise<void> {
+  const { host } = world.partsOf('a')
+  const { execute } = host
+  const removed = Promise.withResolvers<void>()
+  let removal: Promise<void> | undefined
+  host.execute = async (partition, envelope) => {
+    if (envelope.command.type === 'Credit') {
+      removal ??= (async () => {
+        if (isExecuted) await execute(partition, envelope)
+        await closeBooks(world, node)
+      })().then(removed.resolve, removed.reject)
+      await removal
+    }
+    return await execute(partition, envelope)
+  }
+  return removed.promise
+}
+
+for (const [kind, readers, replayed] of [
+  ['a process manager', payout(atOnce), payout(atOnce, replaying)],
+  ['an activity', paying(), paying(replaying)],
+]) {
+  const exportOne = t => runCluster(t, null, readers, (world, node) => pay(world, node, 1))
+
+  t.test(`the command of ${kind} takes effect if the imported one with its id has been removed`, async t => {
+    await runCluster(t, await exportOne(t), { ...readers, ...withCarry }, async (world, node) => {
+      await closeBooks(world, node)
+      await pay(world, node, 2)
+      world.kill('a')
+      const restarted = await world.start('a', { ...base, ...readers, ...withCarry })
+      await world.advance(3000)
+      t.same([await amountsOf(restarted), await restarted.processes.refused('payout')], [[2], []])
+      return restarted
     })
   })
+
+  t.test(`the command of ${kind} is refused if the imported target has been deleted`, async t => {
+    await runCluster(t, await exportOne(t), readers, async (world, node) => {
+      await node.deleteAggregate('wallet', 'shop')
+      await pay(world, node, 2, 3000)
+      t.match(await node.processes.refused('payout'), [{ command: 'Credit', code: 'AGGREGATE_ENDED' }])
+    })
+  })
+
+  t.test(`the command of ${kind} is listed if the imported one is removed after its step`, async t => {
+    await runCluster(t, await exportOne(t), { ...readers, ...withCarry }, async (world, node) => {
+      const removed = delayNextCredit(world, node, { isExecuted: false })
+      await pay(world, node, 2)
+      await removed
+      await world.advance(30_000)
+      t.match(await node.processes.refused('payout'), mayRepeat)
+      await node.processes.retryRefused('payout', { all: true })
+      t.same([await amountsOf(node), await node.processes.refused('payout')], [[2], []])
+    })
+  })
+
+  t.test(`without an import, a removed command of ${kind} is neither listed nor repeated`, t =>
+    runCluster(t, null, { ...readers, ...withCarry }, async (world, node) => {
+      const removed = delayNextCredit(world, node, { isExecuted: true })
+      await pay(world, node, 1)
+      await removed
+      await world.advance(30_000)
+      t.same([await amountsOf(node), await node.processes.refused('payout')], [[], []])
+    }),
+  )
+
+  t.test(`a replay by ${kind} repeats no removed command`, async t => {
+    await runCluster(t, await exportOne(t), withCarry, async (world, first) => {
+      await closeBooks(world, first)
+      await world.stop('a')
+      const node = await world.start('a', { ...base, ...replayed, ...withCarry })
+      await world.advance(3000)
+      await pay(world, node, 2)
+      t.same(await amountsOf(node), [2])
+      t.match(await node.processes.refused('payout'), kind === 'an activity' ? mayRepeat : [])
+      return node
+    })
+  })
+}
+
+t.test('in a cluster, an import marks the sender, and every node tells new commands from removed ones', async t => {
+  const ids = ['o-1', 'o-2', 'o-3', 'o-4', 'o-5', 'o-6']
+  const readers = payout(atOnce, { correlate: ({ aggregate }) => aggregate.id })
+  async function payAll(world, node, cents: number) {
+    for (const id of ids) await node.execute('order', id, { type: 'Pay', data: { cents } })
+    await world.advance(3000)
+  }
+  const first = await runCluster(t, null, readers, (world, node) => payAll(world, node, 1))
+  await onVirtualTime(t, async world => {
+    const names = ['a', 'b', 'c']
+    const options = { ...withCarry, partitions: 3 }
+    for (const name of names) await startMember(world, name, options)
+    await settle(world)
+    const { aggregate } = importMark('payout')
+    for (const node of world.nodes())
+      await runImport(Readable.from([first.text]), 'file', node, { signal, timeoutMs: 10_000 })
+    t.match(await world.nodes()[0].loadAggregate(aggregate.type, aggregate.id), { sequence: 1 })
+    for (const name of names) await world.stop(name)
+    const [node] = await Promise.all(names.map(name => startMember(world, name, { ...options, ...readers })))
+    await settle(world)
+    await closeBooks(world, node)
+    await payAll(world, node, 2)
+    t.same(await amountsOf(node), [2, 2, 2, 2, 2, 2])
+    t.match(await node.status(), { problems: [] })
+  })
+})
+
+t.test('the retry of a listed command is not mistaken for an imported one that was removed meanwhile', async t => {
+  const react = (_, __, timer) => (timer === undefined ? every('2m', again(), { name: 'bill' }) : credit(9))
+  const first = await runCluster(t, null, payout(react), (world, node) => pay(world, node, 1, 122_000))
+  await runCluster(t, first, { ...payout(react, replaying), ...withCarry }, async (world, node) => {
+    await world.advance(121_000)
+    await closeBooks(world, node)
+    await node.processes.retryRefused('payout', { all: true })
+    t.match(await node.processes.refused('payout'), mayRepeat)
+    await node.processes.retryRefused('payout', { all: true })
+    t.same([await amountsOf(node), await node.processes.refused('payout')], [[9], []])
+  })
+})
 
 for (const isRemoved of [false, true])
   t.test(

@@ -11,7 +11,7 @@ import { tenantOf } from '../../reactions/backlogs/owner-shares.ts'
 import { adviceOf } from '../../reactions/lane/call-errors.ts'
 import { withRestore } from '../../reactions/restores.ts'
 import { outputId } from '../derived-id.ts'
-import { wasRemovedBefore } from '../imported-ids.ts'
+import { removalOf } from '../imported-ids.ts'
 import { sendTimeoutMs } from '../process-sends.ts'
 import type { StepSettings } from './create-flow.ts'
 import { messageCharactersMax, resultBytesMax } from './execution.ts'
@@ -211,7 +211,7 @@ async function mayBeOfImported(
   if (event !== undefined) return Date.parse(event.time) <= replayedUntilMs
   // The run is known to be a replay, so a removal at any time counts.
   const options = { timeoutMs: sendTimeoutMs, signal }
-  return await wasRemovedBefore(environment, outcome, Number.POSITIVE_INFINITY, options)
+  return (await removalOf(environment, outcome, options)) !== undefined
 }
 
 async function answerOf(privacy: RunPrivacy, name: string, outcome: Outcome): Promise<Answer> {
