@@ -70,7 +70,11 @@ export function createRefusedAction(needs: RefusedActionsNeeds): RefusedAction {
   }
 
   /** Sends a command of this step as a new one. Returns a rejection if its id may or may not be an imported one. */
-  async function sendAsNew(envelope: CommandEnvelope, step: EventLocator, options: Deadline): Promise<Outcome> {
+  async function sendAsNew(
+    envelope: CommandEnvelope,
+    step: EventLocator,
+    options: Deadline,
+  ): Promise<Outcome> {
     const outcome = await send(envelope, options())
     const owner = await ownerOfOutcome(reads, { outcome, envelope, step }, options())
     if (owner === 'own') return outcome

@@ -10,7 +10,12 @@
 //   no                              | yes                            | either, so an operator decides
 import type { CommandEnvelope, Metadata } from '../../core/aggregate/command.ts'
 import type { Outcome } from '../../core/aggregate/outcome.ts'
-import { causationName, removedEventType, restoreName, scheduledForName } from '../../core/aggregate/system-types.ts'
+import {
+  causationName,
+  removedEventType,
+  restoreName,
+  scheduledForName,
+} from '../../core/aggregate/system-types.ts'
 import { type EventLocator, parseEventId, type StoredEvent } from '../../core/events/record.ts'
 import type { ReactionEnvironment } from '../reactions/reaction.ts'
 import { causeOf, renewedId, senderOf } from './derived-id.ts'
@@ -33,7 +38,8 @@ export const mayRepeatImported = {
 const mayRepeatRemoved = { ...mayRepeatImported, attempt: 2 } as const
 
 /** Chooses the reason for a command that has got this outcome of another one. */
-export const reasonToList = (outcome: Outcome) => (lacksEvents(outcome) ? mayRepeatRemoved : mayRepeatImported)
+export const reasonToList = (outcome: Outcome) =>
+  lacksEvents(outcome) ? mayRepeatRemoved : mayRepeatImported
 
 /** Whether the stored event of a command id has another cause than the command with this metadata. */
 export function hasOtherCause(

@@ -208,45 +208,53 @@ for (const [kind, readers, replayed] of [
   })
 }
 
-t.test('in a cluster, an import marks the sender, and every node tells new commands from removed ones', async t => {
-  const ids = ['o-1', 'o-2', 'o-3', 'o-4', 'o-5', 'o-6']
-  const readers = payout(atOnce, { correlate: ({ aggregate }) => aggregate.id })
-  async function payAll(world, node, cents: number) {
-    for (const id of ids) await node.execute('order', id, { type: 'Pay', data: { cents } })
-    await world.advance(3000)
-  }
-  const first = await runCluster(t, null, readers, (world, node) => payAll(world, node, 1))
-  await onVirtualTime(t, async world => {
-    const names = ['a', 'b', 'c']
-    const options = { ...withCarry, partitions: 3 }
-    for (const name of names) await startMember(world, name, options)
-    await settle(world)
-    const { aggregate } = importMark('payout')
-    for (const node of world.nodes())
-      await runImport(Readable.from([first.text]), 'file', node, { signal, timeoutMs: 10_000 })
-    t.match(await world.nodes()[0].loadAggregate(aggregate.type, aggregate.id), { sequence: 1 })
-    for (const name of names) await world.stop(name)
-    const [node] = await Promise.all(names.map(name => startMember(world, name, { ...options, ...readers })))
-    await settle(world)
-    await closeBooks(world, node)
-    await payAll(world, node, 2)
-    t.same(await amountsOf(node), [2, 2, 2, 2, 2, 2])
-    t.match(await node.status(), { problems: [] })
-  })
-})
+t.test(
+  'in a cluster, an import marks the sender, and every node tells new commands from removed ones',
+  async t => {
+    const ids = ['o-1', 'o-2', 'o-3', 'o-4', 'o-5', 'o-6']
+    const readers = payout(atOnce, { correlate: ({ aggregate }) => aggregate.id })
+    async function payAll(world, node, cents: number) {
+      for (const id of ids) await node.execute('order', id, { type: 'Pay', data: { cents } })
+      await world.advance(3000)
+    }
+    const first = await runCluster(t, null, readers, (world, node) => payAll(world, node, 1))
+    await onVirtualTime(t, async world => {
+      const names = ['a', 'b', 'c']
+      const options = { ...withCarry, partitions: 3 }
+      for (const name of names) await startMember(world, name, options)
+      await settle(world)
+      const { aggregate } = importMark('payout')
+      for (const node of world.nodes())
+        await runImport(Readable.from([first.text]), 'file', node, { signal, timeoutMs: 10_000 })
+      t.match(await world.nodes()[0].loadAggregate(aggregate.type, aggregate.id), { sequence: 1 })
+      for (const name of names) await world.stop(name)
+      const [node] = await Promise.all(
+        names.map(name => startMember(world, name, { ...options, ...readers })),
+      )
+      await settle(world)
+      await closeBooks(world, node)
+      await payAll(world, node, 2)
+      t.same(await amountsOf(node), [2, 2, 2, 2, 2, 2])
+      t.match(await node.status(), { problems: [] })
+    })
+  },
+)
 
-t.test('the retry of a listed command is not mistaken for an imported one that was removed meanwhile', async t => {
-  const react = (_, __, timer) => (timer === undefined ? every('2m', again(), { name: 'bill' }) : credit(9))
-  const first = await runCluster(t, null, payout(react), (world, node) => pay(world, node, 1, 122_000))
-  await runCluster(t, first, { ...payout(react, replaying), ...withCarry }, async (world, node) => {
-    await world.advance(121_000)
-    await closeBooks(world, node)
-    await node.processes.retryRefused('payout', { all: true })
-    t.match(await node.processes.refused('payout'), mayRepeat)
-    await node.processes.retryRefused('payout', { all: true })
-    t.same([await amountsOf(node), await node.processes.refused('payout')], [[9], []])
-  })
-})
+t.test(
+  'the retry of a listed command is not mistaken for an imported one that was removed meanwhile',
+  async t => {
+    const react = (_, __, timer) => (timer === undefined ? every('2m', again(), { name: 'bill' }) : credit(9))
+    const first = await runCluster(t, null, payout(react), (world, node) => pay(world, node, 1, 122_000))
+    await runCluster(t, first, { ...payout(react, replaying), ...withCarry }, async (world, node) => {
+      await world.advance(121_000)
+      await closeBooks(world, node)
+      await node.processes.retryRefused('payout', { all: true })
+      t.match(await node.processes.refused('payout'), mayRepeat)
+      await node.processes.retryRefused('payout', { all: true })
+      t.same([await amountsOf(node), await node.processes.refused('payout')], [[9], []])
+    })
+  },
+)
 
 for (const isRemoved of [false, true])
   t.test(
