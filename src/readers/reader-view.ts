@@ -29,6 +29,8 @@ export interface QueryReader extends Reader {
   readonly next: QueryDeclaration | undefined
   /** Returns the checkpoint of the serving version, which is 0 for a partition that it has not read. */
   checkpoint(partition: number): Promise<number>
+  /** Ends the open transaction of a busy query, which its checkpoint does not cover. Throws like {@link QueryHost.ask}. */
+  commit(timeoutMs: number): Promise<void>
   /** Makes the serving version survive a power failure, up to that checkpoint. Throws like {@link QueryHost.ask}. */
   sync(timeoutMs: number): Promise<unknown>
   /**
@@ -104,7 +106,7 @@ interface ConsumerReport extends Pick<ConsumerDefinition, 'name' | 'filter'> {
 export interface ReaderSources {
   readonly queries: Pick<
     QueryHost,
-    'status' | 'reads' | 'ask' | 'failing' | 'skipBackoff' | 'unclaimedReadModels'
+    'status' | 'reads' | 'ask' | 'failing' | 'skipBackoff' | 'unclaimedReadModels' | 'isAheadOfFile'
   >
   readonly reactions: Pick<
     Reactions,
@@ -172,6 +174,10 @@ function queryReader(
     serving,
     next,
     checkpoint: async partition => status.positions[partition] ?? 0,
+    async commit(timeoutMs) {
+      if (host.isAheadOfFile(name))
+        await host.ask(name, 'a commit', {}, { kind: 'seen', partial: true, timeoutMs })
+    },
     sync: timeoutMs => host.ask(name, 'the fsync of its file', {}, { kind: 'sync', timeoutMs }),
     hasParked: async aggregate =>
       (await parkedAggregates({ among: [aggregate], timeoutMs: parkedTimeoutMs })).length > 0,

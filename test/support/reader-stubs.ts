@@ -29,6 +29,7 @@ export const viewOver = (sources: { readonly [Name in keyof ReaderSources]?: obj
       reads: () => [],
       failing: () => [],
       unclaimedReadModels: () => [],
+      isAheadOfFile: () => false,
       ask: unexpected,
       skipBackoff: unexpected,
       ...sources.queries,

@@ -25,7 +25,10 @@ export function createSqlApi(
     host,
     placed,
   }: {
-    readonly host: Pick<QueryHost, 'ask' | 'catchUp' | 'readModelOf' | 'mayBeIncomplete' | 'isWithheld'>
+    readonly host: Pick<
+      QueryHost,
+      'ask' | 'catchUp' | 'readModelOf' | 'mayBeIncomplete' | 'isWithheld' | 'isAheadOfFile'
+    >
     readonly placed: Pick<PlacedQueries, 'method' | 'isPlaced'>
   },
   resolveAfter: ResolveAfter,
@@ -48,7 +51,8 @@ export function createSqlApi(
     const until = performance.now() + leftMs
     await host.catchUp(name)
     const own = resolveWritten(needs, session)
-    const mustWait = host.isWithheld(name) || (!partial && host.mayBeIncomplete(name))
+    const mustWait =
+      host.isWithheld(name) || host.isAheadOfFile(name) || (!partial && host.mayBeIncomplete(name))
     if (after !== undefined || own.length > 0 || mustWait) {
       const wait = after === undefined ? undefined : await resolveAfter(after, { timeoutMs: leftMs, signal })
       const written = withToken(own, after, wait?.after)

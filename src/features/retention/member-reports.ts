@@ -176,8 +176,9 @@ async function progressOfQuery(
   try {
     const parked = await query.parkedAggregates({ among, timeoutMs: queryMs })
     failure = 'its rows cannot be written to disk'
-    if (isDeleting === true && among?.length && progress.index > 0 && mayLoseKeptRows(query))
-      await query.sync(queryMs)
+    // A busy query reports only its last commit, so the next attempt of the deletion gets a newer one.
+    if (isDeleting === true && among?.length)
+      await (progress.index > 0 && mayLoseKeptRows(query) ? query.sync(queryMs) : query.commit(queryMs))
     return { ...progress, parked }
   } catch (error) {
     // Index 0 blocks whatever this query reads, and nothing else.

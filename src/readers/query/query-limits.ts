@@ -10,6 +10,10 @@ export interface QueryLimits extends ThreadLimits {
   readonly batchEventsMax: number
   /** After this time a transaction accepts no more aggregates. It roughly bounds how long a question waits. */
   readonly batchMs: number
+  /** From this rate on, the batches of a complete read model share a transaction. */
+  readonly busyEventsPerSecond: number
+  /** How long questions wait for a query to repeat the batches that a crash has taken back. */
+  readonly repeatMsMax: number
   /** A handler or answer that runs longer than this is assumed to loop, and its thread is restarted. */
   readonly batchMsMax: number
   /** The deadline from `loaded` until the read model is open. It is long because `init` may build an index. */
@@ -64,6 +68,8 @@ export const queryLimits: QueryLimits = {
   ...threadLimits,
   batchEventsMax: 2000,
   batchMs: 50,
+  busyEventsPerSecond: 100,
+  repeatMsMax: 10_000,
   batchMsMax: 10_000,
   openMsMax: 60_000,
   firstLookMs: 1000,

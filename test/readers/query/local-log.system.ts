@@ -65,7 +65,7 @@ t.test(
       memory.all().map(event => `bank_account/${event.aggregateId}/${event.sequence}`),
       'every event once, in order, entries larger than a batch too',
     )
-    t.strictSame(status('count').positions, { 1: head })
+    await until(() => status('count').positions[1] === head, { see: host.status })
     t.strictSame(reads, [committed], 'one read from the host: what is committed elsewhere and not yet here')
   },
 )

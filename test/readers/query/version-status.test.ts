@@ -29,7 +29,7 @@ function version(
       ratePerSecond: () => 0,
       done: () => ({ done: 1, total: 8 }),
       hasCaughtUp: false,
-      positions: new Map(),
+      committedPositions: () => new Map(),
       isUpToDate: () => isUpToDate,
     } as never,
     thread: { phase: thread === 'running' ? 'open' : 'loading', state: thread } as const,

@@ -63,6 +63,8 @@ export interface AskQueueInit {
   incomplete(): IncompleteReadModel | null
   /** Whether not even a partial answer may be given. `incomplete` has the reason. */
   isWithheld(): boolean
+  /** Whether an answer could be older than one from before a crash. */
+  isRepeating(): boolean
   /** Whether the runner accepts operations on dead letters although the queue is not open. */
   takesOperations(): boolean
   hasReached(partition: number, index: number, kind: AskKind): boolean
@@ -208,6 +210,7 @@ export function createAskQueue(init: AskQueueInit): AskQueue {
     const isComplete = init.incomplete() === null
     for (const ask of asks.values()) {
       if (ask.phase !== 'waiting' || !(isOpen || (isOperation(ask.kind) && init.takesOperations()))) continue
+      if (ask.needsComplete && init.isRepeating()) continue
       if (ask.kind === 'question' && questions?.includes(ask.question) === false) {
         ask.settle({ error: unknownQuestion(name, ask.question, questions) })
       } else if ((isComplete || !waitsForBuild(ask)) && firstUnreached(ask) === undefined) {

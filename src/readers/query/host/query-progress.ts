@@ -2,6 +2,7 @@
 //
 // A checkpoint is what the runner has stored. A position also includes the entries after the checkpoint that the query
 // does not want. Those count as done: after a crash, the query reads them again and finds nothing to handle.
+// Both include the open transaction of a busy query. Code that acts on a position, as by removing events, needs `committedPositions`.
 import { invariant } from '../../../core/assert.ts'
 import type { Clock } from '../../../core/clock.ts'
 import type { HeadHistory } from '../../../time/head-history.ts'
@@ -28,6 +29,16 @@ export interface QueryProgress {
   readonly positions: ReadonlyMap<number, number>
   /** Returns the position, or 0 if the query has processed nothing in the partition. */
   indexOf(partition: number): number
+  /** The positions that a crash of the thread or the process cannot take back. */
+  committedPositions(): ReadonlyMap<number, number>
+  /** Whether answers may have shown more than the file has. */
+  isAheadOfFile(): boolean
+  /** Records that the runner has committed all that it has reported. */
+  commit(): void
+  /** Whether the query has yet to repeat batches that answers may have shown before a crash. */
+  isRepeating(): boolean
+  /** Accepts that answers go back. */
+  forgetLost(): void
   readonly checkpoints: ReadonlyMap<number, number>
   readonly checkpointOf: (partition: number) => number
   /** Records that the query wants nothing in this range. It counts only if the query has reached its start. */
@@ -74,6 +85,10 @@ export function createQueryProgress({
   let positions = new Map<number, number>()
   /** The wall time of the last processed event, by partition. */
   const lastSeenMs = new Map<number, number>()
+  /** For each partition with uncommitted progress, its position before that. */
+  const committed = new Map<number, number>()
+  /** The uncommitted checkpoints of an earlier runner, until this one has reached them. */
+  const lost = new Map<number, number>()
   let hasCaughtUp = false
   const checkpointOf = (partition: number): number => checkpoints.get(partition) ?? 0
 
@@ -117,6 +132,11 @@ export function createQueryProgress({
       return currentPositions()
     },
     indexOf,
+    committedPositions: () => new Map([...currentPositions(), ...committed]),
+    isAheadOfFile: () => committed.size + lost.size > 0,
+    commit: () => committed.clear(),
+    isRepeating: () => lost.size > 0,
+    forgetLost: () => lost.clear(),
     get checkpoints() {
       return checkpoints
     },
@@ -130,15 +150,21 @@ export function createQueryProgress({
       return hasCaughtUp
     },
     open(found) {
+      for (const partition of committed.keys())
+        lost.set(partition, Math.max(checkpointOf(partition), lost.get(partition) ?? 0))
+      committed.clear()
       checkpoints = new Map(found)
+      for (const [partition, index] of lost) if (checkpointOf(partition) >= index) lost.delete(partition)
       positions = new Map(found)
       hasCaughtUp = false
     },
-    move({ partition, index, timeMs }) {
+    move({ partition, index, timeMs, isUncommitted }) {
       invariant(
         index >= checkpointOf(partition),
         'G4: a checkpoint never moves back while its read model is open',
       )
+      if (isUncommitted === true) committed.getOrInsert(partition, positions.get(partition) ?? 0)
+      if (index >= (lost.get(partition) ?? 0)) lost.delete(partition)
       checkpoints.set(partition, index)
       positions.set(partition, Math.max(index, positions.get(partition) ?? 0))
       if (timeMs !== null) lastSeenMs.set(partition, timeMs)

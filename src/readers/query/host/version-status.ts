@@ -50,7 +50,7 @@ export function versionStatus(
     held: more.parked.held,
     progress: !progress.hasCaughtUp && lag > 0 && mayRun ? progress.done() : null,
     ...(incomplete === null ? {} : { incomplete }),
-    positions: Object.fromEntries([...progress.positions].sort(([a], [b]) => a - b)),
+    positions: Object.fromEntries([...progress.committedPositions()].sort(([a], [b]) => a - b)),
     file: identity.file,
     lastError: lastError.last,
     ...(messages === null ? {} : { messages }),

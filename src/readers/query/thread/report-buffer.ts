@@ -5,6 +5,7 @@ const waitingTypes: ReadonlySet<FromRunner['type']> = new Set([
   'end',
   'handled',
   'progress',
+  'committed',
   'rebuild-facts',
   'answer',
 ])

@@ -38,6 +38,8 @@ export interface RunnerAsksInit
   readonly answerBytesMax: number
   /** Returns undefined if the read model is closed. */
   model(): ReadModel | undefined
+  /** Like `model`, but no transaction is open. */
+  committedModel(): ReadModel | undefined
   /**
    * Reports the start of a call into the plugin for this request, or for no request if null. Returns a function that
    * reports the end. `question` names the answer that is to blame if the call hangs or crashes.
@@ -99,7 +101,7 @@ export function createRunnerAsks(init: RunnerAsksInit): RunnerAsks {
   const withinSize = createSizeGuard(query.name, init.answerBytesMax)
 
   const opened = (): ReadModel => {
-    const model = init.model()
+    const model = init.committedModel()
     if (model?.db.open === true) return model
     throw new GlynError('SHUTTING_DOWN', `query ${query.name} is closed`)
   }

@@ -27,7 +27,7 @@ import {
   traceparentsOf,
 } from './batch.ts'
 import { nameOf } from './parked-operations.ts'
-import type { BuildTransaction } from './read-model/build-transaction.ts'
+import type { LongTransaction } from './read-model/long-transaction.ts'
 import { isConstraintError, type ReadModel } from './read-model/read-model.ts'
 import type { RunnerModel } from './runner-model.ts'
 import type { RunnerPartitions } from './runner-partitions.ts'
@@ -39,7 +39,7 @@ export interface RunnerWritesInit extends Omit<Run, 'model'> {
   readonly isTracing: boolean
   readonly model: RunnerModel
   readonly partitions: RunnerPartitions
-  readonly build: BuildTransaction
+  readonly transaction: LongTransaction
   post(message: FromRunner): void
   diagnose(error: unknown): ErrorText
   begin(what: Work): () => void
@@ -73,7 +73,7 @@ export class RunnerWrites {
    */
   applyTogether(run: FullRun, batches: readonly Batch[]): void {
     const { partition, throughIndex } = batches[0] as Batch
-    if (run.leavesOpen === true && !this.#init.build.begin(run.model, partition)) return
+    if (run.leavesOpen === true && !this.#init.transaction.begin(run.model, partition)) return
     const end = this.#init.begin({ batch: { partition, throughIndex, isAlone: false }, ask: null })
     const { held } = run.model.parked.counts()
     const begunAt = run.budget.now()
@@ -103,11 +103,12 @@ export class RunnerWrites {
     { held, begunAt }: { readonly held: number; readonly begunAt: number },
   ): void {
     const { parked, db } = model
+    if (failure === null && !this.#init.transaction.endBatch()) return
     const byPartition = Map.groupBy(batches, batch => batch.partition)
     if (reached.size > 0) this.#reportLate()
     for (const [id, index] of reached) this.#report(byPartition.get(id) ?? [], id, index, begunAt)
     // The host blames the entry after the checkpoint that it knows.
-    if (failure !== null && !this.#init.build.commit(failure.error)) return
+    if (failure !== null && !this.#init.transaction.commit(failure.error)) return
     if (db.open && parked.counts().held !== held) this.reportParked()
     if (failure === null) for (const id of reached.keys()) this.#init.partitions.grow(id)
     else if (!this.#waitsForOthers(model, lastPartition, undefined, failure))
@@ -213,11 +214,11 @@ export class RunnerWrites {
   }
 
   #report(batches: readonly Batch[], partition: number, index: number, begunAt: number): void {
-    const { isTracing, budget, build } = this.#init
+    const { isTracing, budget, transaction } = this.#init
     const traceparents = isTracing ? traceparentsOf(batches, index) : []
     const traces =
       traceparents.length === 0 ? {} : { traces: { traceparents, tookMs: budget.now() - begunAt } }
-    build.report({ type: 'progress', partition, index, ...this.#handledOf(batches, index), ...traces })
+    transaction.report({ type: 'progress', partition, index, ...this.#handledOf(batches, index), ...traces })
   }
 
   /** It precedes the progress, by which the host decides when to compare two versions. */

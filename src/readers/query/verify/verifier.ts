@@ -235,6 +235,8 @@ export class Verifier {
     const { signal } = running.aborter
     await version.catchUp()
     const options = { kind: 'image', timeoutMs: limits.stallMsMax, signal } as const
+    const { lateEntries } = version.reports
+    if (version.isAheadOfFile()) await version.ask('a commit', {}, { ...options, kind: 'seen' })
     const live = this.#scratch === null ? { bytes: await version.ask('a copy', {}, options) } : { path }
     const onProgress = (progress: QueryVerification['progress']): void => {
       running.verification = { ...running.verification, progress }
@@ -242,7 +244,7 @@ export class Verifier {
     const init = {
       ...source,
       live,
-      lateEntries: version.reports.lateEntries,
+      lateEntries,
       folder: this.#scratch,
       clock,
       limits,

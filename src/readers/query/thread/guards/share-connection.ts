@@ -33,6 +33,8 @@ export interface SharedConnection {
   /** Runs an action that must not write. If it writes, also after an `await`, its changes are rolled back and it fails. */
   readOnly<Result>(action: () => Result): Result
   drainIterators(): void
+  /** Sets the function that commits the node's open transaction before a statement that needs none, as from a timer of `init`. */
+  beforeOwnTransaction(commit: () => void): void
 }
 
 /** One statement, or several of a script that no rule needs to tell apart. */
@@ -41,6 +43,8 @@ interface Sql extends Pick<Statement, 'source' | 'readonly'> {
   /** Its values are part of its text, so the same text may never run again. */
   readonly isScript?: boolean
 }
+
+const mayNeedNoTransaction = /\b(begin|vacuum|pragma|attach|detach)\b/i
 
 const isOneSelect = (script: string): boolean =>
   wordAt(script, 0)[0] === 'select' && statementAt(script, 0).end === script.length
@@ -73,6 +77,7 @@ export function shareConnection(db: Database): SharedConnection {
   const noticeTime = isReadOnly ? undefined : replaySql(plain, handling.drainIterators)
   let attachedFiles: readonly number[] = []
   let hasRefusedAttachedWrite = false
+  let commitOpen: (() => void) | undefined
 
   function compile(source: string): Compiled {
     refuseClockInSchema(source)
@@ -120,7 +125,10 @@ export function shareConnection(db: Database): SharedConnection {
     try {
       if (isAnswer) return sql.readonly ? run() : answers.undone(run)
       if (handling.isEntered()) return handling.inside(kind === 'ending', run)
-      return handling.outside(method, kind === 'other' && !isOneSelect(sql.source), run)
+      return handling.outside(method, kind === 'other' && !isOneSelect(sql.source), () => {
+        if (mayNeedNoTransaction.test(sql.source)) commitOpen?.()
+        return run()
+      })
     } finally {
       if (known?.changesSetup !== false && effects.size > 0) effects.clear()
       if (kind === 'setup') readSetup(sql.source)
@@ -214,5 +222,8 @@ export function shareConnection(db: Database): SharedConnection {
     withinTransaction: handling.enter,
     readOnly,
     drainIterators,
+    beforeOwnTransaction(commit) {
+      commitOpen = commit
+    },
   }
 }

@@ -60,6 +60,15 @@ export class ReadKeys {
     return this.#pending.has(key) || this.#find.get(key) !== undefined
   }
 
+  /** Whether the next commit is going to record something new. */
+  hasUnstored(): boolean {
+    for (const key of this.#pending) {
+      if (this.#find.get(key) === undefined) return true
+      this.#pending.delete(key)
+    }
+    return this.#olderEvents === 'pending'
+  }
+
   useOf(keys: readonly string[]): KeyUse {
     if (keys.some(key => this.has(key))) return 'read'
     return this.#hasAllKeys ? 'unread' : 'unrecorded'
