@@ -6,6 +6,7 @@ export const tableHeadings = {
   latency: 'latency of a command',
   'cpu-time': 'CPU time per command and node',
   paired: 'commands per second, this checkout ÷ the other',
+  'lone-command': 'commands, one at a time',
   variants: 'commands per second',
   'hot-aggregate': 'commands per second',
   http: 'requests per second',

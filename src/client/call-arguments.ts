@@ -10,10 +10,13 @@ export const typeOf = (aggregate: AnyAggregate | string): string =>
 
 export const nameOf = (query: AnyQuery | string): string => (typeof query === 'string' ? query : query?.name)
 
-/** Returns one segment of a path for each field. Every name in a URL passes through here. */
+/** Every name in a URL passes through here. */
+export const toSegment = (field: string, value: unknown): string => encodeURIComponent(toText(field, value))
+
+/** Returns one segment of a path for each field. */
 export const toPath = (fields: Readonly<Record<string, unknown>>): string =>
   Object.entries(fields)
-    .map(([field, value]) => encodeURIComponent(toText(field, value)))
+    .map(([field, value]) => toSegment(field, value))
     .join('/')
 
 /** Returns the value of a URL's parameter. The ordinary string of a `Date` lacks its milliseconds. */

@@ -1,11 +1,10 @@
 // Combines the commands that a program issues in one turn of its event loop into one `POST /v1/commands`. Commands wait
 // longer only for a busy node (`batch-pace.ts`), and one without company is sent as an ordinary request. Each request is
 // complete before its answers are read, because a proxy may buffer it.
-import type { BatchRequest } from '../api/commands/command-request.ts'
 import { readAnswerLines } from '../api/input/read-lines.ts'
 import type { ExecuteOptions } from '../api/node-api.ts'
 import { callTimeoutMs, graceMs, timeoutMsMax } from '../api/timeouts.ts'
-import { type AggregateKey, type Command, toJsonCommand } from '../core/aggregate/command.ts'
+import type { AggregateKey, Command } from '../core/aggregate/command.ts'
 import { toText } from '../core/aggregate/names.ts'
 import type { Outcome } from '../core/aggregate/outcome.ts'
 import type { Clock } from '../core/clock.ts'
@@ -13,7 +12,7 @@ import { type ErrorBody, fromErrorBody, GlynError, hasCode, isGlynError } from '
 import { withActiveTrace } from '../platform/tracing.ts'
 import { Alarm } from '../time/alarm.ts'
 import { nativeImmediate } from '../time/native-timers.ts'
-import { aggregatePath, sendCommand } from './aggregate-calls.ts'
+import { aggregatePath, commandCall, toCommandBody } from './aggregate-calls.ts'
 import { BatchPace } from './batch-pace.ts'
 import { type HttpCalls, inBodies } from './http-calls.ts'
 
@@ -23,7 +22,7 @@ import { type HttpCalls, inBodies } from './http-calls.ts'
  */
 const batchCommandsMax = 64
 /** A longer command gains nothing from a batch, and its upload would delay the others. */
-const lineLengthMax = 32 * 1024
+const jsonLengthMax = 32 * 1024
 /** After a node or a proxy has refused a batch, commands are sent singly for this long. */
 const pauseMs = 10_000
 
@@ -37,6 +36,19 @@ export type SendCommand = (
 /** `alone` means that the command was not executed, and needs a request of its own. */
 type Result = Outcome | 'alone'
 
+/** A command that waits for company. */
+interface Gathered {
+  readonly aggregate: AggregateKey
+  /** The body of a request of its own. */
+  readonly json: string
+  readonly timeoutMs: number
+  readonly beganMs: number
+  readonly signal: AbortSignal | undefined
+  resolve(result: Result): void
+  reject(error: unknown): void
+}
+
+/** A command of a batch. */
 interface Pending {
   readonly line: string
   /** Also true if the caller has given up. */
@@ -57,36 +69,36 @@ interface Answer {
 export function combineCommands(calls: HttpCalls, clock: Pick<Clock, 'now' | 'after'>): SendCommand {
   const pace = new BatchPace(clock)
   const alarm = new Alarm(clock, flush)
-  let gathered: Pending[] = []
+  let gathered: Gathered[] = []
   let isScheduled = false
   let pausedUntilMs = Number.NEGATIVE_INFINITY
 
-  function gather(line: string, timeoutMs: number, signal: AbortSignal | undefined): Promise<Result> {
-    return new Promise((resolve, reject) => {
-      signal?.throwIfAborted()
-      const attempt = calls.beginAttempt()
-      const settling =
-        <Value>(settle: (value: Value) => void) =>
-        (value: Value): void => {
-          if (pending.isSettled) return
-          pending.isSettled = true
-          cancel()
-          signal?.removeEventListener('abort', onAbort)
-          settle(value)
-          pending.onSettled?.()
-        }
-      const pending: Pending = {
-        line,
-        isSettled: false,
-        resolve: settling(resolve),
-        reject: settling(error => reject(signal?.aborted === true ? signal.reason : attempt.failed(error))),
+  /** A lone command needs none of this, because its own request has a deadline and follows its signal. */
+  function toPending({ aggregate, json, timeoutMs, beganMs, signal, resolve, reject }: Gathered): Pending {
+    const attempt = calls.beginAttempt()
+    const settling =
+      <Value>(settle: (value: Value) => void) =>
+      (value: Value): void => {
+        if (pending.isSettled) return
+        pending.isSettled = true
+        cancel()
+        signal?.removeEventListener('abort', onAbort)
+        settle(value)
+        pending.onSettled?.()
       }
-      const onAbort = (): void => pending.reject(signal?.reason)
-      const cancel = clock.after(timeoutMs + graceMs, () => pending.reject(attempt.late(timeoutMs + graceMs)))
-      signal?.addEventListener('abort', onAbort)
-      gathered.push(pending)
-      flushSoon()
-    })
+    const pending: Pending = {
+      line: `${JSON.stringify(aggregate).slice(0, -1)},${json.slice(1)}`,
+      isSettled: false,
+      resolve: settling(resolve),
+      reject: settling(error => reject(signal?.aborted === true ? signal.reason : attempt.failed(error))),
+    }
+    const onAbort = (): void => pending.reject(signal?.reason)
+    const lateMs = timeoutMs + graceMs
+    const cancel = clock.after(lateMs - Math.floor(clock.now() - beganMs), () =>
+      pending.reject(attempt.late(lateMs)),
+    )
+    signal?.addEventListener('abort', onAbort)
+    return pending
   }
 
   function flushSoon(): void {
@@ -102,9 +114,18 @@ export function combineCommands(calls: HttpCalls, clock: Pick<Clock, 'now' | 'af
 
   function flush(): void {
     alarm.cancel()
-    const commands = gathered.filter(({ isSettled }) => !isSettled)
+    const commands = gathered
     gathered = []
-    for (const batch of inBodies(commands, batchCommandsMax)) {
+    if (commands.length === 1) {
+      commands[0]?.resolve('alone')
+      return
+    }
+    const wanted: Pending[] = []
+    for (const command of commands) {
+      if (command.signal?.aborted === true) command.reject(command.signal.reason)
+      else wanted.push(toPending(command))
+    }
+    for (const batch of inBodies(wanted, batchCommandsMax)) {
       if (batch.length === 1) batch[0]?.resolve('alone')
       else void post(batch)
     }
@@ -163,35 +184,27 @@ export function combineCommands(calls: HttpCalls, clock: Pick<Clock, 'now' | 'af
     }
   }
 
-  return async ({ type, id }, command, { signal, timeoutMs = callTimeoutMs, ...others }) => {
-    const sendAlone = (sent: Command, options: ExecuteOptions): Promise<Outcome> =>
-      sendCommand(calls, aggregatePath(type, id), sent, { ...options, ...(signal && { signal }) })
+  return async ({ type, id }, command, options) => {
+    const { signal, timeoutMs = callTimeoutMs } = options
     // An instrumented HTTP client adds the trace to each request, but the commands of a batch have different traces.
-    const metadata = withActiveTrace(others.metadata)
-    const options = { ...others, ...(metadata && { metadata }), timeoutMs }
-    const beganMs = clock.now()
-    if (beganMs < pausedUntilMs) return await sendAlone(command, options)
-
-    const json = toJsonCommand(command)
+    const metadata = withActiveTrace(options.metadata)
+    // The caller may change its objects while the command waits.
+    let json = JSON.stringify(Object.assign(toCommandBody(command, options), { metadata }))
     // A URL turns the type and the id into strings, so a batch does too.
-    const line = JSON.stringify({
-      type: toText('aggregate type', type),
-      id: toText('aggregate id', id),
-      command: json.type,
-      data: json.data,
-      ...options,
-    })
-    if (line.length > lineLengthMax) return await sendAlone(json, options)
-    const result = await gather(line, timeoutMs, signal)
-    if (result !== 'alone') return result
-
-    // The caller may have changed its objects meanwhile, so the options come from the line.
-    const { type: _type, id: _id, command: _command, data, ...sent } = JSON.parse(line) as BatchRequest
+    const aggregate = { type: toText('aggregate type', type), id: toText('aggregate id', id) }
+    const beganMs = clock.now()
+    if (beganMs >= pausedUntilMs && json.length <= jsonLengthMax) {
+      const result = await new Promise<Result>((resolve, reject) => {
+        gathered.push({ aggregate, json, timeoutMs, beganMs, signal, resolve, reject })
+        flushSoon()
+      })
+      if (result !== 'alone') return result
+    }
     // Error messages quote the timeout, so it stays as the caller set it unless a refusal has used up some of it.
     const spentMs = clock.now() < pausedUntilMs ? Math.floor(clock.now() - beganMs) : 0
-    return await sendAlone(
-      { type: json.type, data },
-      { ...sent, timeoutMs: Math.max(1, timeoutMs - spentMs) },
-    )
+    const leftMs = Math.max(1, timeoutMs - spentMs)
+    if (spentMs > 0) json = JSON.stringify({ ...JSON.parse(json), timeoutMs: leftMs })
+    const call = commandCall(aggregatePath(type, id), { timeoutMs: leftMs, signal })
+    return (await calls.call(Object.assign(call, { json }))) as Outcome
   }
 }

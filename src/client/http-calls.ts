@@ -4,10 +4,11 @@ import type { Dispatcher } from 'undici'
 import { toKeyPair } from '../api/access/key-pair.ts'
 import { GlynError, hasCode, messageOf } from '../core/errors.ts'
 import { fakeTimersHint, systemClock } from '../platform/system-clock.ts'
-import { withHardDeadline } from '../time/waiting.ts'
+import { runWithHardDeadline } from '../time/waiting.ts'
 import type { ClusterChoice } from './cluster-choice.ts'
 import { explainFailure, latePhaseOf } from './connection-failures.ts'
 import { guardPaths } from './decoding-proxy.ts'
+import { type BeginExchange, type Exchange, requestAdmitted, type WholeRequest } from './exchange.ts'
 import {
   type Endpoint,
   isStream,
@@ -24,6 +25,8 @@ export const connectMsMax = 3000
 
 /** Proxies refuse larger requests by default. The limit of nginx is 1 MiB. */
 export const bodyBytesMax = 1_000_000
+
+const jsonHeader = { 'content-type': 'application/json' }
 
 /** TLS settings of a client, as PEM strings. */
 export interface ClientTls {
@@ -45,27 +48,23 @@ export interface HttpTarget {
   readonly cluster?: ClusterChoice | undefined
 }
 
-type PoolRequest = Pick<HttpStream, 'path' | 'headers' | 'body' | 'signal'> &
-  Pick<Dispatcher.RequestOptions, 'method'> & { headersTimeout?: number; bodyTimeout?: number }
+export type PoolRequest = Pick<HttpStream, 'path' | 'headers' | 'signal'> &
+  Pick<HttpCall, 'method'> & { body?: string | undefined; headersTimeout?: number; bodyTimeout?: number }
 type PoolBody = AsyncIterable<Uint8Array> & Pick<Dispatcher.ResponseData['body'], 'text' | 'bytes' | 'dump'>
 
-/** The part of undici's `Pool` that calls use. */
+export type RequestInPool = (
+  request: PoolRequest,
+) => Promise<{ statusCode: number; headers: NodeJS.Dict<unknown>; body: PoolBody }>
+
+/** The connections to one address. */
 interface Pool {
   /** Resolves when the requests in flight have ended. */
   close(): Promise<void>
   /** Fails the requests in flight. */
   destroy(): Promise<void>
-  request(
-    request: PoolRequest,
-  ): Promise<{ statusCode: number; headers: NodeJS.Dict<unknown>; body: PoolBody }>
+  readonly request: RequestInPool
+  readonly exchange: BeginExchange
 }
-
-type PoolResponse = Awaited<ReturnType<Pool['request']>>
-
-const headOf = ({ statusCode, headers }: PoolResponse): ResponseHead => ({
-  status: statusCode,
-  header: name => headers[name],
-})
 
 export type OpenPool = (origin: string, target: Pick<HttpTarget, 'socketPath' | 'tls'>) => Pool
 
@@ -115,8 +114,8 @@ export interface HttpAttempt {
 export interface HttpCalls {
   /** The socket path or URL, for messages. */
   readonly name: string
-  /** Returns the JSON response, or throws the server's GlynError. */
-  call(call: HttpCall): Promise<unknown>
+  /** Returns the JSON response, or throws the server's GlynError. `json` is a body that is already serialized. */
+  call(call: HttpCall & { readonly json?: string }): Promise<unknown>
   /** The body as it comes in. Throws as `call` when the server refuses. */
   stream(call: HttpStream): Promise<HttpBody>
   beginAttempt(): HttpAttempt
@@ -133,7 +132,9 @@ export interface HttpCalls {
 }
 
 /** The part of {@link HttpCalls} that `glyn-node/client` implements with `fetch`. */
-export type HttpTransport = Pick<HttpCalls, 'name' | 'call' | 'stream' | 'explain' | 'isClosed'>
+export interface HttpTransport extends Pick<HttpCalls, 'name' | 'stream' | 'explain' | 'isClosed'> {
+  call(call: HttpCall): Promise<unknown>
+}
 
 /** Splits lines into request bodies. An oversized line gets a request of its own. */
 export function* inBodies<Item extends { readonly line: string }>(
@@ -228,26 +229,31 @@ export function createHttpCalls(target: HttpRoute): HttpCalls {
     return cluster?.explain(found) ?? found
   }
 
-  /** Throws the errors of `admit`. */
-  async function request(endpoint: Endpoint, options: PoolRequest): ReturnType<Pool['request']> {
-    const headers = { ...authorization, ...(cluster?.headers(options.headers) ?? options.headers) }
-    const response = await pool().request({ ...options, path: `${endpoint.prefix}${options.path}`, headers })
-    hasAnswered = true
-    try {
-      nodes.admit(endpoint, options.method, headOf(response))
-    } catch (error) {
-      // This frees the connection, and never rejects.
-      void response.body.dump({ limit: 1 })
-      throw error
-    }
-    return response
+  /** Adds the address's prefix, and the headers that every request has. */
+  function addressTo({ prefix }: Endpoint, { method, path, headers, body }: WholeRequest): WholeRequest {
+    const all = Object.assign({}, authorization, cluster?.headers(headers) ?? headers)
+    return { method, path: `${prefix}${path}`, headers: all, body }
   }
+
+  const admitFrom =
+    (endpoint: Endpoint, method: string) =>
+    (head: ResponseHead): void => {
+      hasAnswered = true
+      nodes.admit(endpoint, method, head)
+    }
+
+  /** Throws the errors of `admit`. */
+  const request = (endpoint: Endpoint, options: PoolRequest) =>
+    requestAdmitted(
+      pool().request,
+      { ...options, ...addressTo(endpoint, options) },
+      admitFrom(endpoint, options.method),
+    )
 
   const checkResult = createResultCheck(systemClock)
   async function probe(endpoint: Endpoint, signal: AbortSignal): Promise<JsonResponse> {
-    const response = await request(endpoint, { method: 'GET', path: refusedPath, headers: {}, signal })
-    const answer = parseAnswer(await response.body.text(), response.statusCode, endpoint.name)
-    return { ...headOf(response), answer }
+    const { head, body } = await request(endpoint, { method: 'GET', path: refusedPath, headers: {}, signal })
+    return { ...head, answer: parseAnswer(await body.text(), head.status, endpoint.name) }
   }
 
   const beginAttempt = (): HttpAttempt => {
@@ -276,30 +282,28 @@ export function createHttpCalls(target: HttpRoute): HttpCalls {
       const attempt = beginAttempt()
       const endpoint = current()
       const { name } = endpoint
-      const send = async (signal: AbortSignal): Promise<unknown> => {
-        const response = await request(endpoint, {
-          method: call.method,
-          path: call.path,
-          headers: {
-            ...call.headers,
-            ...(call.body === undefined ? {} : { 'content-type': 'application/json' }),
-          },
-          ...(call.body === undefined ? {} : { body: JSON.stringify(call.body) }),
-          signal,
-        })
-        const isJson = String(response.headers['content-type']).startsWith('application/json')
-        const answer =
-          call.isRaw === true && isJson && response.statusCode < 300
-            ? await response.body.bytes().then(bytes => (bytes.length > 0 ? bytes : undefined))
-            : parseAnswer(await response.body.text(), response.statusCode, name)
-        const result = toCallResult(call, answer, response.statusCode, name)
+      let exchange: Exchange | undefined
+      async function start(): Promise<unknown> {
+        const { method, path, json: body = JSON.stringify(call.body) } = call
+        const headers = Object.assign({}, call.headers, body === undefined ? undefined : jsonHeader)
+        const options = addressTo(endpoint, { method, path, headers, body })
+        exchange = pool().exchange(options, admitFrom(endpoint, method))
+        const { head, bytes } = await exchange.response
+        const isUnparsed =
+          call.isRaw === true &&
+          head.status < 300 &&
+          bytes.length > 0 &&
+          String(head.header('content-type')).startsWith('application/json')
+        const answer = isUnparsed ? new Uint8Array(bytes) : parseAnswer(bytes.toString(), head.status, name)
+        const result = toCallResult(call, answer, head.status, name)
         // An outcome identifies itself, and a socket has no proxy.
         if (call.isCommand !== true && target.socketPath === undefined)
-          await checkResult(name, { ...headOf(response), answer }, deadline => probe(endpoint, deadline))
+          await checkResult(name, { ...head, answer }, deadline => probe(endpoint, deadline))
         return result
       }
+      const work = { start, abort: (reason: unknown) => exchange?.abort(reason) }
       const late = (): GlynError => attempt.late(call.timeoutMs)
-      return withHardDeadline(systemClock, call.timeoutMs, send, { late, outer: call.signal }).catch(
+      return runWithHardDeadline(systemClock, call.timeoutMs, work, { late, outer: call.signal }).catch(
         (error: unknown) => {
           call.signal?.throwIfAborted()
           throw attempt.failed(error)
@@ -312,19 +316,18 @@ export function createHttpCalls(target: HttpRoute): HttpCalls {
       const { name } = endpoint
       const { silenceMsMax, beginMsMax = silenceMsMax } = call
       try {
-        const response = await request(endpoint, {
+        const { head, body } = await request(endpoint, {
           method: call.method,
           path: call.path,
           headers: call.headers,
-          ...(call.body === undefined ? {} : { body: call.body }),
+          body: call.body,
           headersTimeout: beginMsMax,
           bodyTimeout: silenceMsMax,
           signal: call.signal,
         })
-        if (isStream(response.statusCode, String(response.headers['content-type'])))
-          return Object.assign(response.body, preferencesOf(response.headers['preference-applied']))
-        const answer = parseAnswer(await response.body.text(), response.statusCode, name)
-        throw toCallError(answer, response.statusCode, name)
+        if (isStream(head.status, String(head.header('content-type'))))
+          return Object.assign(body, preferencesOf(head.header('preference-applied')))
+        throw toCallError(parseAnswer(await body.text(), head.status, name), head.status, name)
       } catch (error) {
         if (call.signal.aborted) throw call.signal.reason
         if (latePhaseOf(error) !== 'headers') throw failed(error, endpoint)

@@ -8,7 +8,8 @@ import { reachSocket } from '../api/http/control-socket.ts'
 import { GlynError } from '../core/errors.ts'
 import { systemClock } from '../platform/system-clock.ts'
 import { type Phase, PoolTimeout } from './connection-failures.ts'
-import { connectMsMax, type OpenPool } from './http-calls.ts'
+import { exchangeThrough } from './exchange.ts'
+import { connectMsMax, type OpenPool, type RequestInPool } from './http-calls.ts'
 
 /** Returns a function that awaits one step of a phase, and destroys the stream if that takes too long. */
 const timing =
@@ -32,45 +33,47 @@ async function* read(response: IncomingMessage, silenceMsMax?: number): AsyncGen
 export const openLightPool: OpenPool = (origin, { socketPath, tls }) => {
   /** The requests in flight, and when each has ended. */
   const open = new Map<ClientRequest, Promise<unknown>>()
+  const request: RequestInPool = async ({ body, headersTimeout, bodyTimeout, ...options }) => {
+    const isTls = origin.startsWith('https:')
+    // An `import` would evaluate the module's `WebSocket`, which loads the undici inside Node.js.
+    const http = process.getBuiltinModule(isTls ? 'node:https' : 'node:http')
+    const reached = socketPath === undefined ? undefined : await reachSocket(socketPath)
+    // Deriving a server name from `localhost` takes several milliseconds.
+    const route = reached === undefined ? tls : { socketPath: reached.path, servername: '' }
+    try {
+      const sent = http.request(origin, { ...options, ...route, agent: false })
+      open.set(sent, new Promise(resolve => sent.once('close', () => resolve(open.delete(sent)))))
+      // The request reports errors. But at the end of a response, Node.js stops listening before the request has closed.
+      sent.once('socket', socket => socket.on('error', () => {}))
+      sent.once('response', response => sent.on('error', error => response.destroy(error)))
+      const answered = once(sent, 'response')
+      const connected = once(sent, 'socket').then(([one]) => once(one, isTls ? 'secureConnect' : 'connect'))
+      await timing(sent, 'connect', connectMsMax)(Promise.race([connected, answered]))
+      // A server that refuses a large body reads the rest of it only if the connection is kept alive.
+      sent.setHeader('connection', 'keep-alive').end(body)
+      const [response] = await timing(sent, 'headers', headersTimeout)(answered)
+      const all = read(addAbortSignal(options.signal, response), bodyTimeout)
+      const readers = {
+        text: () => text(all),
+        bytes: () => buffer(all),
+        dump: async () => response.destroy(),
+      }
+      return {
+        statusCode: response.statusCode,
+        headers: response.headers,
+        body: Object.assign(all, readers),
+      }
+    } finally {
+      await reached?.release()
+    }
+  }
   return {
     close: async () => void (await Promise.all(open.values())),
     async destroy() {
       for (const sent of open.keys())
         sent.destroy(new GlynError('UNAVAILABLE', 'this client was closed during the call'))
     },
-    async request({ body, headersTimeout, bodyTimeout, ...options }) {
-      const isTls = origin.startsWith('https:')
-      // An `import` would evaluate the module's `WebSocket`, which loads the undici inside Node.js.
-      const http = process.getBuiltinModule(isTls ? 'node:https' : 'node:http')
-      const reached = socketPath === undefined ? undefined : await reachSocket(socketPath)
-      // Deriving a server name from `localhost` takes several milliseconds.
-      const route = reached === undefined ? tls : { socketPath: reached.path, servername: '' }
-      try {
-        const sent = http.request(origin, { ...options, ...route, agent: false })
-        open.set(sent, new Promise(resolve => sent.once('close', () => resolve(open.delete(sent)))))
-        // The request reports errors. But at the end of a response, Node.js stops listening before the request has closed.
-        sent.once('socket', socket => socket.on('error', () => {}))
-        sent.once('response', response => sent.on('error', error => response.destroy(error)))
-        const answered = once(sent, 'response')
-        const connected = once(sent, 'socket').then(([one]) => once(one, isTls ? 'secureConnect' : 'connect'))
-        await timing(sent, 'connect', connectMsMax)(Promise.race([connected, answered]))
-        // A server that refuses a large body reads the rest of it only if the connection is kept alive.
-        sent.setHeader('connection', 'keep-alive').end(body)
-        const [response] = await timing(sent, 'headers', headersTimeout)(answered)
-        const all = read(addAbortSignal(options.signal, response), bodyTimeout)
-        const readers = {
-          text: () => text(all),
-          bytes: () => buffer(all),
-          dump: async () => response.destroy(),
-        }
-        return {
-          statusCode: response.statusCode,
-          headers: response.headers,
-          body: Object.assign(all, readers),
-        }
-      } finally {
-        await reached?.release()
-      }
-    },
+    request,
+    exchange: exchangeThrough(request),
   }
 }

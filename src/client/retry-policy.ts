@@ -19,11 +19,7 @@ export interface ClientPlatform {
   createCommandId(): string
 }
 
-const policy = {
-  random: Math.random,
-  backoff: { backoffMsMin: 50, backoffMsMax: 1000 },
-  attemptMsMax: timeoutMsMax,
-}
+const backoff = { backoffMsMin: 50, backoffMsMax: 1000 }
 
 /** A hedged attempt starts after a quarter of the timeout, but not before an intercontinental call could succeed. */
 const patienceMsMin = 1000
@@ -40,7 +36,7 @@ export interface CallOptions extends Pick<RetryOptions, 'timeoutMs' | 'signal' |
    * If true, the second attempt replaces the first, because outcomes are stored only for retries. Otherwise the first
    * response wins. A command also reports OUTCOME_UNKNOWN instead of OVERLOADED after an unanswered attempt.
    */
-  readonly isCommand?: boolean
+  readonly isCommand?: boolean | undefined
 }
 
 export type RetryHooks = Pick<CallOptions, 'mayRetry' | 'onRetry' | 'onSilence'>
@@ -54,39 +50,57 @@ export function retryCall<Result>(
   act: Act<Result>,
   options: CallOptions,
 ): Promise<Result> {
-  if (options.isCommand !== true) return retryOrHedge(clock, act, options)
+  if (options.isCommand !== true) return retryOrHedge(clock, act, options, options.onRetry)
   let isOutcomeOpen = false
   const onRetry = (error: GlynError): void => {
     isOutcomeOpen ||= leavesOutcomeOpen(error)
     options.onRetry?.(error)
   }
-  return retryOrHedge(clock, act, { ...options, onRetry }).catch((error: unknown) => {
+  return retryOrHedge(clock, act, options, onRetry).catch((error: unknown) => {
     throw isOutcomeOpen ? afterOpenAttempt(error) : error
   })
 }
+
+/** Retries until the timeout or the signal ends it. */
+type RetryLoop<Result> = (
+  timeoutMs: number,
+  signal: AbortSignal | undefined,
+  isSecond?: boolean,
+) => Promise<Result>
 
 function retryOrHedge<Result>(
   clock: ClientPlatform['clock'],
   act: Act<Result>,
   options: CallOptions,
+  onRetry: CallOptions['onRetry'],
 ): Promise<Result> {
-  const { timeoutMs, signal, onSilence, isCommand } = options
+  const { timeoutMs, signal, mayRetry, onSilence, isCommand } = options
+  const loop: RetryLoop<Result> = (timeoutMs, signal, isSecond = false) =>
+    retrying(attempt => act(isSecond ? { ...attempt, isRetry: true } : attempt, signal), {
+      clock,
+      random: Math.random,
+      backoff,
+      attemptMsMax: timeoutMsMax,
+      timeoutMs,
+      signal,
+      mayRetry,
+      onRetry,
+    })
   const patienceMs = Math.max(
     patienceMsMin,
     Math.min(timeoutMs / 4, isCommand === true ? commandPatienceMsMax : timeoutMs),
   )
-  if (onSilence === undefined || patienceMs >= timeoutMs)
-    return retrying(attempt => act(attempt, signal), { ...policy, clock, ...options })
-  return hedging(clock, act, { ...options, patienceMs, onSilence })
+  if (onSilence === undefined || patienceMs >= timeoutMs) return loop(timeoutMs, signal)
+  return hedging(clock, loop, { timeoutMs, signal, isCommand, patienceMs, onRetry, onSilence })
 }
 
 /** Hedged requests, see Dean and Barroso, The Tail at Scale (2013). */
 async function hedging<Result>(
   clock: ClientPlatform['clock'],
-  act: Act<Result>,
+  loop: RetryLoop<Result>,
   options: CallOptions & { readonly patienceMs: number; readonly onSilence: (sinceMs: number) => void },
 ): Promise<Result> {
-  const { signal, patienceMs } = options
+  const { signal, timeoutMs, patienceMs } = options
   const beganMs = clock.now()
   const endings: AbortController[] = []
   const endAll = (): void => {
@@ -95,15 +109,10 @@ async function hedging<Result>(
   const begin = (isSecond: boolean): Promise<Result> => {
     const ending = new AbortController()
     endings.push(ending)
-    return retrying(
-      ({ timeoutMs, isRetry }) => act({ timeoutMs, isRetry: isRetry || isSecond }, ending.signal),
-      {
-        ...policy,
-        clock,
-        ...options,
-        timeoutMs: isSecond ? Math.max(1, beganMs + options.timeoutMs - clock.now()) : options.timeoutMs,
-        signal: ending.signal,
-      },
+    return loop(
+      isSecond ? Math.max(1, beganMs + timeoutMs - clock.now()) : timeoutMs,
+      ending.signal,
+      isSecond,
     )
   }
   signal?.throwIfAborted()
@@ -115,7 +124,11 @@ async function hedging<Result>(
       patienceMs,
       first.then(result => ({ result })),
     )
-    if (answered !== undefined) return answered.result
+    if (answered !== undefined) {
+      // Nothing is left to abort, and an abort creates an error with a stack.
+      endings.pop()
+      return answered.result
+    }
     signal?.throwIfAborted()
     options.onRetry?.(new GlynError('TIMEOUT', `no response arrived within ${Math.round(patienceMs)} ms`))
     options.onSilence(beganMs)
@@ -143,23 +156,21 @@ export function retryCommands(
   execute: NodeApi['execute'],
   more: RetryHooks,
 ): NodeApi['execute'] {
-  return async (type, id, command, { retry: isRetry, ...options } = {}) => {
+  return async (type, id, command, given = {}) => {
+    // The caller may change its object during the retries.
+    const options = { ...given }
     const timeoutMs = checkPositive('timeoutMs', options.timeoutMs ?? callTimeoutMs)
     toText('command', command?.type)
-    const retry = checkRetry({ ...options, retry: isRetry })
+    const retry = checkRetry(options)
     // The id is created once, so that every retry is the same command.
     const commandId = options.commandId ?? createCommandId()
     return await retryCall(
       clock,
-      (attempt, signal) =>
-        execute(type, id, command, {
-          ...options,
-          ...(signal === undefined ? {} : { signal }),
-          commandId,
-          retry: retry || attempt.isRetry,
-          timeoutMs: attempt.timeoutMs,
-        }),
-      { ...more, timeoutMs, signal: options.signal, isCommand: true },
+      ({ isRetry, timeoutMs }, signal) => {
+        const own = { commandId, retry: retry || isRetry, timeoutMs }
+        return execute(type, id, command, Object.assign({}, options, signal && { signal }, own))
+      },
+      Object.assign({ timeoutMs, signal: options.signal, isCommand: true }, more),
     )
   }
 }

@@ -3,7 +3,7 @@
 import { createCommandId } from '../api/commands/command-id.ts'
 import { pickSent } from '../api/commands/execute-options.ts'
 import { readAnswerLines } from '../api/input/read-lines.ts'
-import type { LeaveProgress, NodeApi } from '../api/node-api.ts'
+import type { ExecuteOptions, LeaveProgress, NodeApi } from '../api/node-api.ts'
 import type { CalledApi } from '../api/operations/operations.ts'
 import type {
   InspectionApi,
@@ -57,11 +57,10 @@ export function createRouteClient(target: HttpRoute, { batch = false }: ControlO
     ...createCalledApi(calls),
     watch: createHttpWatch(target, { currentUrl: () => calls.name, closed: closed.signal }),
     name: calls.name,
-    async execute(type, id, command, { signal, ...options } = {}) {
-      const { commandId = createCommandId(), metadata, ...others } = pickSent(options)
-      const caused = withCause(metadata, type)
-      const own = { ...others, commandId, ...(caused && { metadata: caused }), ...(signal && { signal }) }
-      return await send({ type, id }, command, own)
+    async execute(type, id, command, options = {}) {
+      const { commandId = createCommandId(), metadata, signal } = options
+      const own = Object.assign(pickSent(options), { commandId, metadata: withCause(metadata, type), signal })
+      return await send({ type, id }, command, own as ExecuteOptions)
     },
     loadEvents: (type, id, options = {}) =>
       requestEvents(systemClock, calls, aggregatePath(type, id), options),

@@ -167,6 +167,12 @@ export async function withDeadline<Result>(
   }
 }
 
+interface HardDeadline {
+  readonly late: () => Error
+  readonly outer?: AbortSignal | undefined
+  readonly isExtended?: () => boolean
+}
+
 /**
  * Like {@link withDeadline}, for actions that may ignore their signal. It abandons the action and rejects immediately,
  * with the error from `late` or the reason of `outer`. While `isExtended` returns true at the deadline, it starts anew.
@@ -175,27 +181,33 @@ export function withHardDeadline<Result>(
   timers: Timers,
   timeoutMs: number,
   action: (signal: AbortSignal) => Promise<Result> | Result,
-  {
-    late,
-    outer,
-    isExtended,
-  }: {
-    readonly late: () => Error
-    readonly outer?: AbortSignal | undefined
-    readonly isExtended?: () => boolean
-  },
+  deadline: HardDeadline,
+): Promise<Result> {
+  // `AbortSignal.any` would leak, because Node retains such a signal and its listeners until it aborts.
+  const controller = new AbortController()
+  const work = {
+    start: () => action(controller.signal),
+    abort: (reason: unknown) => controller.abort(reason),
+  }
+  return runWithHardDeadline(timers, timeoutMs, work, deadline)
+}
+
+/** Like {@link withHardDeadline}, for work that can be aborted without the cost of a signal. */
+export function runWithHardDeadline<Result>(
+  timers: Timers,
+  timeoutMs: number,
+  work: { start(): Promise<Result> | Result; abort(reason: unknown): void },
+  { late, outer, isExtended }: HardDeadline,
 ): Promise<Result> {
   return new Promise<Result>((resolve, reject) => {
     outer?.throwIfAborted()
-    // `AbortSignal.any` would leak, because Node retains such a signal and its listeners until it aborts.
-    const controller = new AbortController()
     const end = (): void => {
       cancel()
       outer?.removeEventListener('abort', onAbort)
     }
     const giveUp = (reason: unknown): void => {
       end()
-      controller.abort(reason)
+      work.abort(reason)
       reject(reason)
     }
     const onAbort = (): void => giveUp(outer?.reason)
@@ -206,7 +218,7 @@ export function withHardDeadline<Result>(
     let cancel = timers.after(Math.max(0, timeoutMs), onDeadline)
     outer?.addEventListener('abort', onAbort)
     // The wrapper turns a synchronous exception into a rejection.
-    new Promise<Result>(begin => begin(action(controller.signal))).finally(end).then(resolve, reject)
+    new Promise<Result>(begin => begin(work.start())).finally(end).then(resolve, reject)
   })
 }
 
@@ -255,9 +267,9 @@ export interface RetryOptions {
   readonly attemptMsMax?: number
   readonly signal?: AbortSignal | undefined
   /** Defaults to retrying errors that are `retryable`. */
-  readonly mayRetry?: (error: GlynError) => boolean
+  readonly mayRetry?: ((error: GlynError) => boolean) | undefined
   /** Called before each wait. */
-  readonly onRetry?: (error: GlynError) => void
+  readonly onRetry?: ((error: GlynError) => void) | undefined
 }
 
 /** The timeout of an attempt that had less time than this is not meaningful. */

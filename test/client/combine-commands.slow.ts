@@ -1,4 +1,5 @@
 // `connect` combines concurrent commands into one request, and each command behaves as if it had its own.
+import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer, request as forward, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -8,6 +9,7 @@ import type { ExecuteOptions, NodeApi } from '../../src/api/node-api.ts'
 import { combineCommands } from '../../src/client/combine-commands.ts'
 import { type Client, type ConnectOptions, connect } from '../../src/client/connect.ts'
 import { createHttpCalls } from '../../src/client/http-calls.ts'
+import { executeRetrying } from '../../src/client/retrying.ts'
 import { openUndiciPool } from '../../src/client/undici-pool.ts'
 import { GlynError, toErrorBody } from '../../src/core/errors.ts'
 import { silentLog } from '../../src/core/log.ts'
@@ -99,6 +101,23 @@ t.test('concurrent commands share a request, and a lone one has its own', async 
   }
   t.strictSame(sent, ['single', ...Array(10).fill(20)])
   t.ok(proxied.connections <= 3, `connections are reused: there were ${proxied.connections}`)
+})
+
+t.test('a lone command starts no timer of a batch, and its signal is not aborted afterwards', async t => {
+  const { url } = await serve(t)
+  const calls = createHttpCalls({ url, openPool: openUndiciPool })
+  t.teardown(() => calls.close())
+  const send = combineCommands(calls, { now: () => 0, after: () => assert.fail('a timer was started') })
+  const signals: (AbortSignal | undefined)[] = []
+  const execute = executeRetrying(
+    (type, id, command, options = {}) => {
+      signals.push(options.signal)
+      return send({ type, id }, command, options)
+    },
+    { onSilence: calls.onSilence },
+  )
+  t.match(await execute('counter', 'a', add()), { sequence: 1 })
+  t.match(signals, [{ aborted: false }])
 })
 
 t.test('batch: false sends a request for each command', async t => {

@@ -14,6 +14,7 @@ import { createHttpCalls } from '../../src/client/http-calls.ts'
 import { openLightPool } from '../../src/client/light-pool.ts'
 import { openUndiciPool } from '../../src/client/undici-pool.ts'
 import { read, serve } from '../server/tls-server.ts'
+import { eventually } from '../support/eventually.ts'
 import { createFolder } from '../support/memory-io.ts'
 
 const patientMs = 60_000
@@ -164,4 +165,43 @@ t.test('both speak HTTP/1.1 to a proxy that prefers HTTP/2', async t => {
   t.teardown(() => void server.close())
   const target = { url: `https://127.0.0.1:${server.address().port}`, tls: { ca: await read('ca.crt') } }
   await areAlike(t, target, readAll, { result: '1.1' })
+})
+
+t.test('an informational response and a body in pieces give one result', async t => {
+  const target = await serveRaw(t, socket => {
+    socket.write('HTTP/1.1 103 Early Hints\r\nglyn-method: PUT\r\n\r\n')
+    socket.write('HTTP/1.1 200 OK\r\nglyn-method: GET\r\ntransfer-encoding: chunked\r\n\r\n')
+    // The pieces split the two bytes of the letter.
+    socket.write('2\r\n"\xc3\r\n2\r\n\xa4"\r\n0\r\n\r\n', 'latin1')
+  })
+  await areAlike(t, target, call, { result: 'ä' })
+})
+
+t.test('a call that is aborted while it waits for a connection is never sent', async t => {
+  for (const earlier of [0, 64]) {
+    const held = []
+    const paths = []
+    const server = createHttpServer((request, response) => {
+      paths.push(request.url)
+      response.setHeader('glyn-method', 'GET')
+      if (request.url === '/held') held.push(response)
+      else response.end('{}')
+    })
+    await once(server.listen(0, '127.0.0.1'), 'listening')
+    const calls = createHttpCalls({
+      url: `http://127.0.0.1:${server.address().port}`,
+      openPool: openUndiciPool,
+    })
+    t.teardown(() => calls.close().then(() => server.close()))
+    const holding = Array.from({ length: earlier }, () => call(calls, { path: '/held' }))
+    const caller = new AbortController()
+    const aborted = call(calls, { path: '/aborted', signal: caller.signal })
+    caller.abort(new Error('never mind'))
+    await t.rejects(aborted, { message: 'never mind' })
+    await eventually(() => held.length === earlier, 'the pool is in use')
+    for (const response of held) response.end('{}')
+    await Promise.all(holding)
+    for (let count = 0; count < 3; count += 1) await call(calls, { path: '/later' })
+    t.strictSame(paths.slice(earlier), ['/later', '/later', '/later'])
+  }
 })
