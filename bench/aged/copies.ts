@@ -11,6 +11,7 @@ import {
   until,
   writtenBytes,
 } from './shop-node.ts'
+import { perStep } from './workload.ts'
 
 const partitionsOf = async (node: ShopNode): Promise<readonly { term: number; voters: string[] }[]> =>
   (await node.get<{ partitions: { term: number; voters: string[] }[] }>('/v1/cluster?own=true')).partitions
@@ -40,6 +41,16 @@ export const copies = {
       'of these to the store': inMegabytes(meanOf(storeBytes)),
       'new terms': plain((await sumOfTerms(source)) - termsBefore),
     }
+  },
+
+  /** It includes saving and checking the keys. */
+  async backup(shop) {
+    await startSettled(shop)
+    const startedMs = performance.now()
+    const bytes = await runCli(shop, 'backup', 'shop.backup', '--data-dir', 'data')
+    const seconds = (performance.now() - startedMs) / 1000
+    const rate = plain((shop.steps * perStep.events) / seconds)
+    return { time: inSeconds(seconds), written: inMegabytes(bytes), 'events per second': rate }
   },
 
   async restore(shop) {

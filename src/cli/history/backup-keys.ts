@@ -39,7 +39,7 @@ export async function saveKeys(
   }
   // A node on another machine may have written to a folder of the same name.
   const audit = new KeyAudit(await openObjectStore(location))
-  await verifyBackup(file, { onPart: part => audit.take(part, signal) })
+  await verifyBackup(file, { skipsContent: true, onPart: part => audit.take(part, signal) })
   const faults = keyFaults(audit.report())
   if (faults.length > 0) throw new GlynError('FILE_DAMAGED', faults.join('\n'))
   return location

@@ -83,7 +83,10 @@ async function isSameFile(path: string, created: BigIntStats): Promise<boolean> 
 }
 
 /** Throws FILE_DAMAGED with the kind and location of the damage, and INVALID_ARGUMENT if the file cannot be read. */
-export async function verifyBackup(file: string, options: BackupProgress = {}): Promise<BackupSummary> {
+export async function verifyBackup(
+  file: string,
+  options: BackupProgress & ReadBackupOptions = {},
+): Promise<BackupSummary> {
   try {
     return await readToEnd(createReadStream(file, { highWaterMark: 1024 * 1024 }), file, options)
   } catch (error) {
