@@ -1,8 +1,9 @@
 // Times every operation of the API and every command at two sizes, through each interface, and lists the worst growth first.
-import { execFile } from 'node:child_process'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { promisify } from 'node:util'
+import { createInterface } from 'node:readline'
 import { atMost, inMegabytes, inMs, plain, row } from './report/figures.ts'
 import { runPart } from './run-part.ts'
 import { cases } from './sweep/cases.ts'
@@ -15,6 +16,7 @@ const noiseMs = 2
 await runPart(async ({ folder, sweepLoans, chosenCases }, cleanUp) => {
   const stop = new AbortController()
   cleanUp(() => stop.abort())
+  const failedSizes: number[] = []
   /** Each size has its own process, so that neither inherits compiled code or memory. */
   async function costsAt(loans: number): Promise<readonly Cost[]> {
     const own = join(folder, `${loans}`)
@@ -26,14 +28,20 @@ await runPart(async ({ folder, sweepLoans, chosenCases }, cleanUp) => {
       `${loans}`,
       ...chosenCases,
     ]
-    const { stdout } = await promisify(execFile)(process.execPath, argv, { signal: stop.signal })
-    return stdout
-      .trim()
-      .split('\n')
-      .map(line => JSON.parse(line) as Cost)
+    const child = spawn(process.execPath, argv, { stdio: ['ignore', 'pipe', 'inherit'], signal: stop.signal })
+    const costs: Cost[] = []
+    createInterface({ input: child.stdout }).on('line', line => {
+      const cost = JSON.parse(line) as Cost
+      costs.push(cost)
+      process.stderr.write(`${loans} loans: ${cost.name} (${cost.through}): ${cost.cpuMs.toFixed(1)} ms\n`)
+    })
+    const [code] = await once(child, 'close')
+    if (code !== 0) failedSizes.push(loans)
+    return costs
   }
   const usual = await costsAt(sweepLoans)
   const large = await costsAt(factor * sweepLoans)
+  if (failedSizes.length > 0) throw new Error(`cases have failed with ${failedSizes.join(' and ')} loans`)
   const pairs = usual.map((small, at) => ({ small, big: large[at] as Cost }))
   const lines = [...Map.groupBy(pairs, ({ small }) => small.name)].map(([name, ofCase]) => {
     const allowed = cases[name]?.grows ? factor : 1

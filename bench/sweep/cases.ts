@@ -1,6 +1,7 @@
 // What the sweep times, in order. A case is named after its operation of the API, if it has one, and a variant follows a comma.
 import assert from 'node:assert/strict'
 import type { NodeApi } from '../../src/api/node-api.ts'
+import type { ListInstancesOptions, ProcessInstance } from '../../src/api/readers/processes-api.ts'
 import type { ControlClient } from '../../src/client/control-client.ts'
 import { loanFilter, patient } from './seed.ts'
 
@@ -74,6 +75,22 @@ async function paged(page: (options: { after?: string }) => Promise<{ next: stri
   for (let { next } = await page({}); next !== null;) ({ next } = await page({ after: next }))
 }
 
+/** Returns the first ten runs that match. A page may be short. */
+async function listRuns(
+  { processes }: Api,
+  filter: ListInstancesOptions,
+): Promise<readonly ProcessInstance[]> {
+  const found: ProcessInstance[] = []
+  await paged(async page => {
+    const { instances, next } = await processes.listInstances('renewal', { ...filter, ...page, limit: 10 })
+    return { next: found.push(...instances) < 10 ? next : null }
+  })
+  return found
+}
+
+/** Gives the long run an event. Its turns count as background work. */
+const countBook = (api: Api): Promise<unknown> => api.execute('shelf', 'counted', stock)
+
 const projection = { filter: loanFilter, progress: [] }
 const receipts = { kind: 'handler', name: 'receipt' } as const
 
@@ -133,6 +150,7 @@ export const cases: Readonly<Record<string, Case>> = {
   pauseProcess: { before: api => api.processes.resume('reminder'), call: api => api.processes.pause('reminder'), cli: () => 'processes pause reminder' },
   resumeProcess: { before: api => api.processes.pause('reminder'), call: api => api.processes.resume('reminder'), cli: () => 'processes resume reminder' },
   listInstances: { call: api => api.processes.listInstances('reminder', { limit: 20 }), cli: () => 'processes instances reminder --limit 20' },
+  'countInstances, which indexes the runs': { grows, call: api => api.processes.countInstances('renewal', patient) },
   countInstances: { grows, call: api => paged(page => api.processes.countInstances('reminder', page)), cli: () => 'processes' },
   migrateInstances: { grows, call: api => paged(page => api.processes.migrateInstances('reminder', page)), cli: () => 'processes migrate reminder' },
   endInstance: { call: (api, { loan }) => api.processes.endInstance('reminder', loan, 'returned'), cli: ({ loan }) => `processes end reminder ${loan} --reason returned --yes` },
@@ -141,6 +159,26 @@ export const cases: Readonly<Record<string, Case>> = {
   retryRefused: { grows, call: api => api.processes.retryRefused('reminder', all, patient) },
   dropRefused: { once, call: (api, { faulty }) => api.processes.dropRefused('reminder', { of: faulty }), cli: ({ faulty }) => `processes drop reminder ${faulty} --yes` },
   getLeftBehind: { call: api => api.leftBehind.list(), cli: () => 'left-behind' },
+
+  getTimeline: { call: (api, { loan }) => api.timeline('renewal', loan) },
+  'getTimeline, of a long run': { call: async api => isAtLeast(40, (await api.timeline('inventory', 'counted', patient)).calls.length) },
+  'getStory, of a stopped run': { call: (api, { faulty }) => api.story(`loan/${faulty}`, patient), cli: ({ faulty }) => `story loan ${faulty}` },
+  'getStory, of a long run': { call: api => api.story('glyn.process.inventory/counted', patient), cli: () => 'story glyn.process.inventory counted' },
+  'executeCommand, which replays a long run': { grows, call: countBook },
+  'executeCommand, which continues a long run': { call: countBook },
+  'executeCommand, which ends a run': { call: (api, { loan, member }) => api.execute('loan', loan, { type: 'Note', data: { member, note: '' } }).then(() => api.processes.waitForEnd('renewal', loan, patient)) },
+  'listInstances, of runs': { call: api => api.processes.listInstances('renewal', { limit: 20 }), cli: () => 'processes instances renewal --limit 20' },
+  'countInstances, of runs': { before: api => api.processes.countInstances('renewal', patient), call: api => api.processes.countInstances('renewal') },
+  'listInstances, of stopped runs': { call: async api => isAtLeast(10, (await listRuns(api, { runStatus: 'stopped' })).length), cli: () => 'processes instances renewal --run-status stopped --limit 10' },
+  'listInstances, of runs at a step': { call: async api => isAtLeast(10, (await listRuns(api, { step: 'Noted' })).length), cli: () => 'processes instances renewal --step Noted --limit 10' },
+  'listInstances, of a status that no run has': { call: api => listRuns(api, { runStatus: 'failing' }), cli: () => 'processes instances renewal --run-status failing' },
+  'listInstances, of a status that no run at the step has': { call: api => listRuns(api, { runStatus: 'stopped', step: 'Noted' }) },
+  'pauseProcess, a workflow': { before: api => api.processes.resume('renewal'), call: api => api.processes.pause('renewal'), cli: () => 'processes pause renewal' },
+  'resumeProcess, a workflow': { before: api => api.processes.pause('renewal'), call: api => api.processes.resume('renewal'), cli: () => 'processes resume renewal' },
+  'retryRefused, a stopped run': { once, call: (api, { faulty }) => api.processes.retryRefused('renewal', { of: faulty }, patient) },
+  'retryRefused, all stopped runs': { grows, call: api => api.processes.retryRefused('renewal', all, patient) },
+  'endInstance, a run': { call: (api, { loan }) => api.processes.endInstance('renewal', loan, 'returned'), cli: ({ loan }) => `processes end renewal ${loan} --reason returned --yes` },
+  'waitForEnd, of a run': { before: (api, { loan }) => api.processes.endInstance('renewal', loan, 'returned'), call: (api, { loan }) => api.processes.waitForEnd('renewal', loan), cli: ({ loan }) => `processes wait renewal ${loan}` },
 
   createConsumer: { call: (api, { name }) => api.consumers.create(name, { from: 'now' }), cli: ({ name }) => `consumers create ${name}` },
   getConsumers: { call: api => api.consumers.list(), cli: () => 'consumers' },
@@ -195,6 +233,8 @@ export const cases: Readonly<Record<string, Case>> = {
   check: { grows, cli: () => 'check --against config' },
   deleteAggregate: { call: (api, { shelf }) => api.deleteAggregate('shelf', shelf), cli: ({ shelf }) => `delete shelf ${shelf} --yes` },
   forgetSubject: { once, call: (api, { member }) => api.forget(member, patient), cli: ({ member }) => `forget ${member} --yes` },
+  'forgetSubject, accepting unencrypted events': { once, call: (api, { member }) => api.forget(member, { acceptUnencrypted: true, ...patient }), cli: ({ member }) => `forget ${member} --accept-unencrypted --yes` },
+  'getSubjectStatus, with one aggregate': { before: (api, { member }) => api.forget(member, patient), call: (api, { member }) => api.forgetStatus(member), cli: ({ member }) => `forget ${member} --status` },
   'forgetSubject, with many aggregates': { grows, call: (api, { turn }) => api.forget(`regular-${turn}`, patient), cli: ({ turn }) => `forget regular-${turn} --yes` },
   getSubjectStatus: { grows, call: api => api.forgetStatus('regular-0'), cli: () => 'forget regular-0 --status' },
 
@@ -211,7 +251,6 @@ export const exemptions: Readonly<Record<string, readonly string[]>> = {
   'reads no stored data': ['demo', 'init', 'keygen', 'completion', 'signInForDevelopment'],
   'the sweep times a start through the library, and the part start times the executable': ['start', 'dev'],
   'runs until it is stopped, and repeats pullEvents and ackEvents': ['consume'],
-  'needs a workflow, and a test counts the rows that it reads': ['getTimeline'],
   'only a heading for its subcommands, or a short form of one': ['archive', 'store', 'token'],
   'needs several nodes, and copies replicas as the part busy-join does': [
     'leave',

@@ -28,6 +28,8 @@ export async function seed(node: NodeApi, loans: number): Promise<void> {
     await Promise.all(Array.from({ length: inFlight }, send))
   }
   const note = 'Bitte bis Monatsende zurückgeben, 月末まで. '.repeat(4)
+  // The long run works through these events while the others are sent.
+  await each(loans / 10, n => ['shelf', 'counted', 'Stock', { title: `Volume ${n}` }])
   await each(loans, n => [
     'loan',
     loanId(n),
@@ -53,6 +55,18 @@ export async function seed(node: NodeApi, loans: number): Promise<void> {
       ]
       const found = [counts.failed, ...(await Promise.all(lists)).map(({ length }) => length)]
       return found.every(count => count === faulty) ? null : found.join(', ')
+    },
+    patient.timeoutMs,
+  )
+  await eventually(
+    'every run to wait or to stop',
+    async () => {
+      const { runs } = await node.processes.countInstances('renewal', patient)
+      const waiting = runs?.steps.find(({ step }) => step === 'Noted')?.runs
+      const long = (await node.timeline('inventory', 'counted', patient)).calls.at(-1)?.name
+      const isDone =
+        waiting === loans - faulty && runs?.statuses.stopped === faulty && long === `Stocked#${loans / 10}`
+      return isDone ? null : `${JSON.stringify(runs)}, and the long run is at ${long}`
     },
     patient.timeoutMs,
   )
