@@ -9,12 +9,14 @@ import { operations } from './aged/operations.ts'
 import { seed } from './aged/seed.ts'
 import type { Cases, Shop } from './aged/shop-node.ts'
 import { verification } from './aged/verification.ts'
+import { wholeOrders } from './aged/whole-orders.ts'
 import { perStep } from './aged/workload.ts'
 import type { Row, TableName } from './report/figures.ts'
 import { runPart } from './run-part.ts'
 
+const ordersCase = 'whole orders'
 const tables: readonly (readonly [TableName, Cases])[] = [
-  ['aged-loads', loads],
+  ['aged-loads', { ...loads, [ordersCase]: wholeOrders }],
   ['aged-operations', operations],
   ['aged-copies', copies],
   ['aged-verification', verification],
@@ -28,9 +30,11 @@ await runPart(async ({ aged, chosenCases, folder, historyFolder, otherPackage },
   for (const name of chosenCases)
     if (!names.includes(name))
       throw new Error(`--case ${name}: there is no such case; allowed: ${names.join(', ')}`)
-  // The verification replays the whole history twelve times.
-  const chosen = allCases.filter(({ name, table }) =>
-    chosenCases.length === 0 ? table !== 'aged-verification' : chosenCases.includes(name),
+  // The verification replays the whole history twelve times, and release 0.13.0 has no workflows.
+  const isOptIn = (name: string): boolean =>
+    name in verification || (name === ordersCase && otherPackage !== null)
+  const chosen = allCases.filter(({ name }) =>
+    chosenCases.length === 0 ? !isOptIn(name) : chosenCases.includes(name),
   )
   const other = otherPackage === null ? null : join(otherPackage, 'bin/glyn-node.js')
 

@@ -11,7 +11,7 @@ import { runPartProcess } from './part-process.ts'
 import { type Part, parts, selectParts } from './parts.ts'
 import { formatReport } from './report/markdown.ts'
 import { pages, writePages } from './report/pages.ts'
-import type { PartResult, Report } from './report/report.ts'
+import { type PartResult, type Report, withRemeasured } from './report/report.ts'
 import { type BenchSettings, fullSizes, quickSizes } from './settings.ts'
 import { probeSpeed } from './speed-probe.ts'
 
@@ -27,6 +27,7 @@ const usage = `  npm run bench                       runs all parts except the p
   npm run bench -- --json <file>      saves the report after each part
   npm run bench -- --from <file>      continues a saved report, and measures only the parts that it lacks or that drifted
   npm run bench -- --write            with --manual: updates the tables of the README and the manual
+  npm run bench -- --again <part>     measures one part of the manual again, and updates bench/published.json and its tables
   npm run bench -- --dir <folder>     measures on the disk of this folder (default: bench/results)
   npm run bench -- --events <count>   sets the size of history (default: 20,000,000, which take 8 GB, or 200,000 with --manual), and one size for aged
   npm run bench -- --runs <count>     sets the waiting runs for the release gate in workflows (default: 100,000)
@@ -47,6 +48,7 @@ const flags = parseFlags(usage, {
   json: { type: 'string' },
   from: { type: 'string' },
   write: { type: 'boolean', default: false },
+  again: { type: 'string' },
   dir: { type: 'string', default: join(here, 'results') },
   events: { type: 'string' },
   runs: { type: 'string' },
@@ -61,6 +63,27 @@ if (flags.against !== undefined) {
 } else if (flags.only.includes('paired'))
   exitWithUsageError('the part paired needs --against <another checkout>')
 const partNames = parts.map(({ name }) => name)
+if (flags.again !== undefined) {
+  // The README's table sets different parts side by side, so they need one run.
+  const allowed = parts.filter(({ page }) => page === 'manual').map(({ name }) => name)
+  if (!allowed.includes(flags.again))
+    exitWithUsageError(
+      `--again ${flags.again}: this part has no tables of its own; allowed: ${allowed.join(', ')}`,
+    )
+  if (
+    flags.only.length > 0 ||
+    flags.manual ||
+    flags.readme ||
+    flags.quick ||
+    flags.from !== undefined ||
+    flags.rounds !== '1'
+  )
+    exitWithUsageError(
+      '--again publishes one part; allowed: without --only, --manual, --readme, --quick, --from and --rounds',
+    )
+  flags.only.push(flags.again)
+}
+const isForPages = flags.manual || flags.readme || flags.again !== undefined
 for (const name of flags.only) {
   if (!partNames.includes(name))
     exitWithUsageError(`--only ${name}: there is no such part; allowed: ${partNames.join(', ')}`)
@@ -70,7 +93,9 @@ if (!Number.isInteger(rounds) || rounds < 1 || rounds > 99)
   exitWithUsageError(`--rounds ${flags.rounds}: not a number of rounds; allowed: 1 to 99`)
 /** A shorter history does not fill a compressed block. */
 const historyEventsMin = 100_000
-const historyEvents = Number(flags.events ?? (flags.manual ? 200_000 : 20_000_000))
+const historyEvents = Number(
+  flags.events ?? (flags.manual || flags.again !== undefined ? 200_000 : 20_000_000),
+)
 if (!Number.isInteger(historyEvents) || historyEvents < historyEventsMin)
   exitWithUsageError(`--events ${flags.events}: not a number of events; allowed: ${historyEventsMin} or more`)
 const sizes = flags.quick ? quickSizes : fullSizes
@@ -86,15 +111,28 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => in
 
 const report = await measureParts()
 process.stdout.write(`${formatReport(report)}\n`)
-if (flags.write) {
+if (flags.write || flags.again !== undefined) {
   try {
     if (interruption.signal.aborted) throw new Error('the run was interrupted')
-    writePages(join(here, '..'), report)
+    if (flags.again === undefined) writePages(join(here, '..'), report)
+    else publishAgain(report)
     printProgress(`updated ${pages.join(', ')}`)
   } catch (error) {
     printProgress(`no page was updated: ${messageOf(error)}`)
     process.exitCode = 1
   }
+}
+
+function publishAgain(again: Report): void {
+  if (again.problems.length > 0) throw new Error('the part has problems; fix them, and repeat the command')
+  const file = join(here, 'published.json')
+  const merged = withRemeasured(readReport(file), again)
+  writePages(join(here, '..'), merged)
+  writeReport(file, merged)
+}
+
+function writeReport(file: string, report: Report): void {
+  writeFileSync(file, `${JSON.stringify(report, null, 2)}\n`)
 }
 
 /** Sets the exit code to 1 if a part fails. A skipped part, a drift or a missed goal is only reported. */
@@ -121,7 +159,7 @@ async function measureParts(): Promise<Report> {
     const machine = earlier?.machine ?? machineFacts({ date: new Date().toISOString(), folder })
     const report: Report = { machine, isQuick: flags.quick, results, problems }
     const save = (): void => {
-      if (flags.json !== undefined) writeFileSync(flags.json, `${JSON.stringify(report, null, 2)}\n`)
+      if (flags.json !== undefined) writeReport(flags.json, report)
     }
     save()
     if (jobs.length === 0) return report
@@ -164,7 +202,7 @@ async function measureParts(): Promise<Report> {
     const drifts = await measureSteadily(jobs, [...results], {
       measure,
       // Only the published tables set figures of different parts side by side.
-      probe: (flags.manual || flags.readme) && !flags.quick ? probe : null,
+      probe: isForPages && !flags.quick ? probe : null,
       elapsedMs: () => performance.now(),
       onResults(all) {
         // A part that is repeated or added later must not change the order of a table's rows.

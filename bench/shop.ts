@@ -9,6 +9,7 @@ import { loads } from './aged/loads.ts'
 import { onCopy } from './aged/measure-case.ts'
 import { seed } from './aged/seed.ts'
 import { runCli, type Shop, startSettled } from './aged/shop-node.ts'
+import { wholeOrders } from './aged/whole-orders.ts'
 import { perStep } from './aged/workload.ts'
 import { formatCount, inSeconds, plain, type Row, row } from './report/figures.ts'
 import { runPart } from './run-part.ts'
@@ -19,13 +20,6 @@ async function secondsOf(work: () => unknown): Promise<number> {
   return (performance.now() - startedMs) / 1000
 }
 
-const onRunningNode =
-  (...args: readonly string[]) =>
-  async (shop: Shop): Promise<number> => {
-    await startSettled(shop)
-    return await secondsOf(() => runCli(shop, ...args, '--data-dir', 'data'))
-  }
-
 /** Each resolves with its seconds. */
 const bulkWork: Readonly<Record<string, (shop: Shop) => Promise<number>>> = {
   'copying the files, for comparison': ({ folder }) =>
@@ -33,9 +27,12 @@ const bulkWork: Readonly<Record<string, (shop: Shop) => Promise<number>>> = {
       cpSync(join(folder, 'data'), join(folder, 'plain-copy'), { recursive: true })
       execFileSync('sync', ['-f', folder])
     }),
-  '`backup`': onRunningNode('backup', 'shop.backup'),
+  '`backup`': async shop => (await copies.backup(shop)).time.value,
   '`restore`': async shop => (await copies.restore(shop)).time.value,
-  '`queries rebuild orders`': onRunningNode('queries', 'rebuild', 'orders'),
+  '`queries rebuild orders`': async shop => {
+    await startSettled(shop)
+    return await secondsOf(() => runCli(shop, 'queries', 'rebuild', 'orders', '--data-dir', 'data'))
+  },
   'two nodes join, and build their read models': async shop => (await copies.join(shop)).time.value,
 }
 
@@ -68,6 +65,8 @@ await runPart(async ({ aged: { commands }, shopEvents, folder }, cleanUp) => {
     emptyRate ??= rate
     rows.push(row('shop', label, { ...figures, '÷ empty': plain(rate / emptyRate) }))
   }
+  // Its commands do other work, so their rate is not set against the empty shop's.
+  rows.push(row('shop', `${size}, whole orders`, await onCopy(aged, folder, wholeOrders)))
   for (const [label, measure] of Object.entries(bulkWork)) {
     const seconds = await onCopy(aged, folder, measure)
     const figures = { [`time for ${size}`]: inSeconds(seconds), 'events per second': plain(events / seconds) }

@@ -10,6 +10,7 @@ import {
   queriesCaughtUp,
   residentBytes,
   type Shop,
+  type ShopNode,
   startSettled,
   storeBytes,
   writtenBytes,
@@ -37,23 +38,22 @@ export async function sendAll(count: number, send: () => Promise<unknown>): Prom
   return latencies
 }
 
+type LoadFigures = Record<
+  | 'per second'
+  | 'CPU time per command'
+  | 'p99'
+  | 'kB written per command'
+  | 'of these to the store'
+  | 'memory',
+  Figure
+>
+
 export async function load(
   shop: Shop,
   { share = 1, hasReads = false, hasSlowDisk = false },
-): Promise<
-  Record<
-    | 'per second'
-    | 'CPU time per command'
-    | 'p99'
-    | 'kB written per command'
-    | 'of these to the store'
-    | 'memory',
-    Figure
-  >
-> {
+): Promise<LoadFigures> {
   const node = await startSettled(shop, { hasSlowDisk })
   const orders = shop.steps * perStep.orders
-  const count = shop.commands * share
   let visited = 0
   async function send(): Promise<void> {
     visited += 1
@@ -61,8 +61,21 @@ export async function load(
     const outcome = await node.note(id, notes[visited % notes.length] ?? {})
     if (hasReads) await node.client.call(`/v1/queries/orders/get?id=${id}&after=${JSON.parse(outcome).token}`)
   }
+  return await measureLoad(shop, node, { count: shop.commands * share, send, commandsEach: 1 })
+}
+
+/** Calls `send` `count` times, after a warm-up. Its p99 is that of a call, which sends `commandsEach` commands. */
+export async function measureLoad(
+  shop: Shop,
+  node: ShopNode,
+  {
+    count,
+    send,
+    commandsEach,
+  }: { readonly count: number; send(): Promise<void>; readonly commandsEach: number },
+): Promise<LoadFigures> {
   const bytesBefore = { all: writtenBytes(node.pid()), store: storeBytes(node) }
-  await sendAll(count / 3, send)
+  const warmUp = await sendAll(count / 3, send)
   await queriesCaughtUp(node)
   const microsBefore = meanCpuMicros([node.pid()])
   const startedMs = performance.now()
@@ -72,12 +85,13 @@ export async function load(
   const micros = meanCpuMicros([node.pid()]) - microsBefore
   const memory = residentBytes(node)
   const bytes = await finalBytes(shop, node)
+  const commands = (warmUp.length + count) * commandsEach
   return {
-    'per second': plain(perSecond),
-    'CPU time per command': inMicros(micros / count),
+    'per second': plain(perSecond * commandsEach),
+    'CPU time per command': inMicros(micros / count / commandsEach),
     p99: inMs(p99Ms),
-    'kB written per command': plain((bytes.all - bytesBefore.all) / visited / 1000),
-    'of these to the store': plain((bytes.store - bytesBefore.store) / visited / 1000),
+    'kB written per command': plain((bytes.all - bytesBefore.all) / commands / 1000),
+    'of these to the store': plain((bytes.store - bytesBefore.store) / commands / 1000),
     memory: inMegabytes(memory),
   }
 }

@@ -1,5 +1,6 @@
 // Formats a report as Markdown, for the terminal and for the pages of the manual.
 import { driftOf, usualSpeed } from '../drift.ts'
+import type { MachineFacts } from '../machine.ts'
 import { excerptOf } from './excerpts.ts'
 import { type Bound, type Figure, findFigure, type Row, type TableName, tableHeadings } from './figures.ts'
 import { labels } from './labels.ts'
@@ -43,13 +44,23 @@ function describeDrift({ results }: Report): string {
   return `\nBetween the measurements, a fixed probe of CPU and disk stayed within ${percent} % of ${speed} steps per second.`
 }
 
+const describeHardware = ({ date, cores, processor, memoryBytes, fsyncsPerSecond }: MachineFacts): string =>
+  `on ${date.slice(0, 10)} with ${cores} cores (${processor}), ${Math.round(memoryBytes / 2 ** 30)} GiB of memory, ` +
+  `and a disk that completes ${formatFigure({ value: fsyncsPerSecond, unit: '' }, false)} fsyncs per second`
+
+/** Returns a note for a table whose rows were all measured after the run, and otherwise nothing. */
+function describeOrigin({ results }: Report, name: TableName): string {
+  const sources = results.filter(({ rows }) => rows.some(({ table }) => table === name))
+  const machine = sources.every(source => source.machine !== undefined) ? sources[0]?.machine : undefined
+  return machine === undefined ? '' : `\n\nThis table was measured separately, ${describeHardware(machine)}.`
+}
+
 function describeMachine(report: Report): string {
   const { machine, isQuick, results } = report
-  const { date, cores, processor, memoryBytes, system, node, fsyncsPerSecond } = machine
+  const { system, node } = machine
   const software = [system, `Node.js ${node}`, ...new Set(results.flatMap(result => result.software))]
   return (
-    `Measured on ${date.slice(0, 10)} with ${cores} cores (${processor}), ${Math.round(memoryBytes / 2 ** 30)} GiB of memory, ` +
-    `and a disk that completes ${formatFigure({ value: fsyncsPerSecond, unit: '' }, false)} fsyncs per second.\n` +
+    `Measured ${describeHardware(machine)}.\n` +
     `Software: ${list.format(software)}.${describeDrift(report)}${isQuick ? '\nThis was a --quick run, which is too short to quote.' : ''}`
   )
 }
@@ -106,9 +117,10 @@ export function blocksOf(report: Report, showsGoals = false): Map<string, string
   const blocks = new Map([['machine', describeMachine(report)]])
   for (const [name, heading] of Object.entries(tableHeadings) as [TableName, string][]) {
     const own = rows.filter(({ table }) => table === name)
-    if (own.length > 0) blocks.set(name, formatTable(heading, own, showsGoals))
+    const origin = describeOrigin(report, name)
+    if (own.length > 0) blocks.set(name, formatTable(heading, own, showsGoals) + origin)
     const excerpt = excerptOf(name, own)
-    if (excerpt.length > 0) blocks.set(`${name}/excerpt`, formatTable(heading, excerpt))
+    if (excerpt.length > 0) blocks.set(`${name}/excerpt`, formatTable(heading, excerpt) + origin)
   }
   const curve = rows.find(({ table }) => table === 'overload-curve')
   if (curve !== undefined) blocks.set(curve.table, formatPlot(tableHeadings[curve.table], curve))

@@ -16,6 +16,8 @@ export interface PartResult extends PartOutput {
   readonly seconds: number
   /** The steps per second of the probes before and after the part. Only runs for the pages have them. */
   readonly speeds?: readonly number[]
+  /** Set if the part was measured again after the run, with `--again`. */
+  readonly machine?: MachineFacts
 }
 
 export interface Report {
@@ -35,4 +37,15 @@ export function rowsOf({ results }: Report): Row[] {
       return [...rows, ...ratiosOf(rows)]
     }),
   )
+}
+
+/** Replaces the results of the parts that `again` has measured. Its probes say nothing about the earlier run, so they are dropped. */
+export function withRemeasured(earlier: Report, again: Report): Report {
+  const results = earlier.results.map(old => {
+    const found = again.results.find(({ part, round }) => part === old.part && round === old.round)
+    if (found === undefined) return old
+    const { speeds: _, ...result } = found
+    return { ...result, machine: again.machine }
+  })
+  return { ...earlier, results, problems: [...earlier.problems, ...again.problems] }
 }

@@ -6,7 +6,7 @@ import { inMs, plain, type Row, row } from '../../bench/report/figures.ts'
 import { labels } from '../../bench/report/labels.ts'
 import { blocksOf } from '../../bench/report/markdown.ts'
 import { fillPage, pages, writePages } from '../../bench/report/pages.ts'
-import type { Report } from '../../bench/report/report.ts'
+import { type Report, withRemeasured } from '../../bench/report/report.ts'
 
 const machine = {
   date: '2030-01-02T03:04:05.000Z',
@@ -50,6 +50,23 @@ t.test("the README's table has throughput and failover, and says where a peer is
     '',
     'On one node, glyn-node is faster than Emmett on PostgreSQL, and faster than NATS JetStream only at some loads.',
   ])
+})
+
+t.test('a part that is measured again replaces its own tables, and names its machine there', async t => {
+  const resultOf = (part: 'shop' | 'timers', value: number, speed: number) => {
+    const rows = [row(part, 'some', { memory: plain(value) })]
+    return { part, round: 1, seconds: 1, software: [], rows, speeds: [speed, speed] }
+  }
+  const earlier = { ...reportOf(), results: [resultOf('shop', 1, 2000), resultOf('timers', 2, 2000)] }
+  const again = {
+    ...reportOf(),
+    machine: { ...machine, processor: 'Other CPU' },
+    results: [resultOf('shop', 3, 500)],
+  }
+  const blocks = blocksOf(withRemeasured(earlier, again))
+  t.match(blocks.get('shop/excerpt'), /\| some \| 3 \|\n\nThis table was measured separately, .*Other CPU/)
+  t.match(blocks.get('timers'), /\| some \| 2 \|$/)
+  t.equal(blocks.get('machine'), blocksOf(earlier).get('machine'))
 })
 
 t.test('the description of the machine says how steady its speed was', async t => {
