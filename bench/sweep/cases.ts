@@ -228,7 +228,7 @@ export const cases: Readonly<Record<string, Case>> = {
   repairArchive: { grows, call: api => api.archive.repair(patient), cli: () => 'archive repair' },
   saveKeys: { grows, call: (api, { outside }) => api.archive.saveKeys({ folder: `${outside}/glyn-keys`, ...patient }) },
   export: { grows, cli: () => 'export shelves.ndjson --type shelf' },
-  'import, of events that exist': { grows, cli: () => 'import shelves.ndjson --yes' },
+  'import, of events that exist': { grows, cli: () => 'import shelves.ndjson --allow-reactions --yes' },
   'import, of new records': { grows, cli: () => 'import records.csv --records --type shelf --event Stocked --yes' },
   check: { grows, cli: () => 'check --against config' },
   deleteAggregate: { call: (api, { shelf }) => api.deleteAggregate('shelf', shelf), cli: ({ shelf }) => `delete shelf ${shelf} --yes` },
