@@ -17,6 +17,8 @@ interface Turn {
   readonly nodeMicros: number
 }
 
+const warmUpInFlight = 16
+
 const rateOf = ({ count, seconds }: Turn): number => count / seconds
 
 function figuresOf(turns: readonly Turn[]) {
@@ -38,8 +40,11 @@ await runPart(async (settings, cleanUp) => {
   const built = pathToFileURL(join(dirname(executable), '../dist/index.js'))
   const library: { connect: typeof connect } = await import(built.href)
   const overHttp = bank.deposit
-  await useClient(library.connect)
-  const throughClient = bank.deposit
+  async function connected(): Promise<typeof overHttp> {
+    await useClient(library.connect)
+    return bank.deposit
+  }
+  const throughClient = await connected()
 
   async function turn(deposit: typeof overHttp, durationMs: number, inFlight = 1): Promise<Turn> {
     bank.deposit = deposit
@@ -50,9 +55,16 @@ await runPart(async (settings, cleanUp) => {
     return { count, seconds, callerMicros: user + system, nodeMicros: meanCpuMicros(bank.pids) - before.node }
   }
 
-  await turn(overHttp, settings.compileMs * 0.75, 32)
-  // Concurrent commands would be combined, which takes other paths through the client.
-  await turn(throughClient, settings.compileMs * 1.5)
+  // One client would combine concurrent commands, which takes other paths through its code. So many clients warm it up.
+  const free = [overHttp, throughClient]
+  while (free.length < warmUpInFlight) free.push(await connected())
+  async function throughAny(id: string): Promise<void> {
+    const deposit = free.shift() as typeof overHttp
+    await deposit(id)
+    free.push(deposit)
+  }
+  await turn(throughAny, 2 * settings.compileMs, warmUpInFlight)
+  for (const deposit of [overHttp, throughClient]) await turn(deposit, settings.warmUpMs)
   const turnMs = settings.durationMs / 8
   const pairs: { readonly http: Turn; readonly client: Turn }[] = []
   while (pairs.length < 8 * settings.samples) {
