@@ -27,7 +27,7 @@ const bulkWork: Readonly<Record<string, (shop: Shop) => Promise<number>>> = {
       cpSync(join(folder, 'data'), join(folder, 'plain-copy'), { recursive: true })
       execFileSync('sync', ['-f', folder])
     }),
-  '`backup`': async shop => (await copies.backup(shop)).time.value,
+  '`backup`': async shop => (await copies['idle backup'](shop)).time.value,
   '`restore`': async shop => (await copies.restore(shop)).time.value,
   '`queries rebuild orders`': async shop => {
     await startSettled(shop)

@@ -44,7 +44,7 @@ export const copies = {
   },
 
   /** It includes saving and checking the keys. */
-  async backup(shop) {
+  async 'idle backup'(shop) {
     await startSettled(shop)
     const startedMs = performance.now()
     const bytes = await runCli(shop, 'backup', 'shop.backup', '--data-dir', 'data')

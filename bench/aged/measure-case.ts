@@ -22,7 +22,7 @@ const boundsOfRatios: Readonly<Record<string, Bounds>> = {
     'per second': { required: { min: 1.15 }, goal: { min: 2 } },
     ...fewerBytes,
   },
-  'backup, 210,000 events': { 'events per second': { required: { min: 1.25 }, goal: { min: 2 } } },
+  'idle backup, 210,000 events': { 'events per second': { required: { min: 1.25 }, goal: { min: 2 } } },
   'cold commands, 1,002,000 events': { 'per second': { goal: { min: 2 } } },
 }
 
