@@ -89,6 +89,7 @@ function createGroupCommit(database: Database.Database, accounts: number): (size
       writeRow.run(partition, foldedIndex, foldedIndex, foldedEvents),
     kinds: createKindsOfLog(database),
     onPurged: () => {},
+    onScattered() {},
     waiting: waitNoLonger,
   })
   for (const [partition] of written) writeRow.run(partition, 0, 0, 0)

@@ -10,7 +10,7 @@ import { lockHoldersOf } from './locks/lock-holders.ts'
 import { watchOpenFiles } from './locks/open-files.ts'
 import { isLocked, toErrorMessage, toStoreError } from './sqlite-errors.ts'
 import { createCheckpoints } from './writer/checkpoints.ts'
-import { busyMs, openSqliteWriter, type SqliteWriter } from './writer/sqlite-writer.ts'
+import { busyMs, openSqliteWriter, type SqliteWriter, type SqliteWriterOptions } from './writer/sqlite-writer.ts'
 import { unpackWrites } from './writer/write-codec.ts'
 import type { LockWaiting } from './writer/write-transaction.ts'
 import type {
@@ -103,7 +103,7 @@ function createLockWaiting(msMax: number): LockWaiting {
   }
 }
 
-function open(onErased: () => void): SqliteWriter {
+function open(listeners: Pick<SqliteWriterOptions, 'onErased' | 'onScatteredFold'>): SqliteWriter {
   const opening = createLockWaiting(openLockedMsMax)
   for (let hasWaited = false; ; hasWaited = true) {
     try {
@@ -116,7 +116,7 @@ function open(onErased: () => void): SqliteWriter {
         onNotDeleted: partition => send({ type: 'not-deleted', partition }),
         onRebuilding: tables => send({ type: 'rebuilding', tables }),
         onRebuilt: tables => send({ type: 'rebuilt', tables }),
-        onErased,
+        ...listeners,
         onNotErased: (aggregate, error) =>
           send({ type: 'not-erased', aggregate, error: toErrorMessage(toStoreError(error, path)) }),
       })
@@ -132,7 +132,10 @@ function open(onErased: () => void): SqliteWriter {
 function run(): void {
   let writer: SqliteWriter
   try {
-    writer = open(() => checkpoints.requestPurge())
+    writer = open({
+      onErased: () => checkpoints.requestPurge(),
+      onScatteredFold: () => checkpoints.noteScatteredFold(),
+    })
   } catch (error) {
     fail(error)
     return

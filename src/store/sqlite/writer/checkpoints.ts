@@ -21,6 +21,12 @@ const pagesMax = 32_000
  * is a separate write, and commits on the same disk wait behind them. At 192 MB they waited for 300 ms, and a quarter less was written.
  */
 const copyPagesMin = 6000
+/**
+ * These replace `pagesMin` and `pagesMax` after a scattered fold (176 and 192 MB). Every checkpoint then writes most of the
+ * indexes again, so fewer of them write less. Other loads gain little, and commits are slower while the WAL file grows.
+ */
+const scatteredPagesMin = 44_000
+const scatteredPagesMax = 48_000
 /** A copy waits at most this long for a checkpoint, because its Raft group cannot store a vote meanwhile. */
 const finishMsMax = 1000
 const finishPollMs = 2
@@ -57,13 +63,15 @@ const purgeRetryMsMax = 60_000
 /** The size of a WAL frame: a page and its header. */
 const pageBytes = 4096 + 24
 /** The file size that is kept when the WAL is reset. */
-export const walBytesKept = pagesMax * pageBytes
+export const walBytesKept = scatteredPagesMax * pageBytes
 
 export interface Checkpoints {
   /** Must be called between transactions. Throws the error of the last checkpoint, if it failed. */
   keepUp(): void
   /** Keeps the WAL shorter until its next reset. */
   noteCopy(): void
+  /** Lets the WAL grow longer until its next reset, except during a copy. */
+  noteScatteredFold(): void
   /**
    * Waits a while for a running checkpoint, unless `isWaitedFor`. Call it before a large transaction, whose pages would
    * otherwise need another pass. Throws like `keepUp`.
@@ -151,6 +159,7 @@ export function createCheckpoints(components: {
   }
 
   const isBlocked = (): boolean => blockedPasses >= blockedPassesMin
+  const pagesAllowed = (): number => (duePages === scatteredPagesMin ? scatteredPagesMax : pagesMax)
 
   function reportLength(pages: number): void {
     if (pages < pagesLong || !isBlocked()) {
@@ -193,6 +202,9 @@ export function createCheckpoints(components: {
     noteCopy() {
       duePages = copyPagesMin
     },
+    noteScatteredFold() {
+      if (duePages === pagesMin) duePages = scatteredPagesMin
+    },
     finish(isWaitedFor) {
       const untilMs = performance.now() + finishMsMax
       while (isAwaited && !isWaitedFor() && performance.now() < untilMs)
@@ -205,14 +217,14 @@ export function createCheckpoints(components: {
       purge()
       if (isAwaited) {
         if (Atomics.load(isRunning, 0) === 1) {
-          if (isBlocked() || wal.state().pages < pagesMax) return
+          if (isBlocked() || wal.state().pages < pagesAllowed()) return
           waitForEnd()
         }
         hasEnded()
         passes += 1
         const { pages, left } = wal.state()
         reportLength(pages)
-        const isFull = pages >= pagesMax && !isBlocked()
+        const isFull = pages >= pagesAllowed() && !isBlocked()
         if (left > restMax && passes < passesMax && !isFull) return
         // A long reader may leave gigabytes, which the thread must copy.
         if (left <= pagesMin) wal.checkpoint()

@@ -19,7 +19,7 @@ const roundBytesMin = 8 * 1024 * 1024
 const pace = 1.4
 /**
  * A slice is one transaction, for which a commit may have to wait. Larger slices and rounds write each page for more
- * rows, but gain little beyond this size (measured with slices of 256 to 2,048 rows and rounds of 4,096 to 16,384).
+ * rows, but with few aggregates they gain little beyond this size (measured with slices of 256 to 2,048 rows and rounds of 4,096 to 16,384).
  */
 const sliceRowsMax = 512
 const sliceBytesMax = 512 * 1024
@@ -30,6 +30,16 @@ const gapRowsMax = 128
  * less per row.
  */
 const fullCommitRows = 32
+/**
+ * A round is scattered if it has this many aggregates. Each row then changes its own page of the index by aggregate, and only
+ * a larger slice shares those pages: one of 2,048 rows writes 40 % less per row than one of 128 (at 210,000 events).
+ */
+const scatteredAggregatesMin = 2048
+const scatteredRowsMax = 2048
+/** A scattered slice grows by this many rows for each further row of a usual commit, so that a lone client waits no longer. */
+const scatteredRowsPerCommitRow = 512
+/** It is cut to about this duration, because the index may have to be read from a slow disk. */
+const scatteredMsMax = 50
 /** The decay per commit of the moving average of commit sizes. */
 const commitRowsDecay = 0.9
 /** The number of rows deleted from the tail per transaction. */
@@ -40,8 +50,8 @@ const purgeShare = 1 / 8
 const rowsDeferredMax = 4 * sliceRowsMax
 
 export interface TailFold {
-  /** Reports rows that were appended to the tail. */
-  appended(amount: { readonly rows: number; readonly bytes: number }): void
+  /** Reports the rows of an entry that was appended to the tail, and its aggregate if that is known. */
+  appended(amount: { readonly rows: number; readonly bytes: number; readonly aggregateId?: string | undefined }): void
   /**
    * During a round, folds slightly more than was appended since the last call, which limits the tail to about two
    * rounds. Outside a round it costs nothing. `isBusy` is checked before each slice, and some slices are deferred while
@@ -62,9 +72,11 @@ export function createTailFold(components: {
   readonly writePartition: (partition: number, written: WrittenPartition) => void
   readonly kinds: KindsOfLog
   readonly onPurged: () => void
+  /** Called for each slice of a scattered round. */
+  readonly onScattered: () => void
   readonly waiting: LockWaiting
 }): TailFold {
-  const { database, partitions, lastId, writePartition, kinds, onPurged } = components
+  const { database, partitions, lastId, writePartition, kinds, onPurged, onScattered } = components
   // Each slice uses one statement, because SQLite's statement journal costs more than a row.
   const copyRows = database.prepare<[string]>(
     `insert into log (id, ${rowColumnNames})
@@ -78,10 +90,13 @@ export function createTailFold(components: {
    * The current round covers the rows up to the id `through`. When no partitions are left, those rows are deleted from
    * the tail.
    */
-  let round: { readonly through: number; readonly partitions: number[] } | null = null
+  let round: { readonly through: number; readonly partitions: number[]; readonly isScattered: boolean } | null = null
   /** The amount appended since the last round started. */
   let rows = 0
   let bytes = 0
+  const aggregateIds = new Set<string>()
+  /** The rows that fit into `scatteredMsMax`, at the pace of the last full slice. */
+  let affordableRows = sliceRowsMax
   /** The folding work owed for appends during this round. */
   let owedRows = 0
   let owedBytes = 0
@@ -92,7 +107,9 @@ export function createTailFold(components: {
   function begin(): boolean {
     const waiting = [...partitions].filter(([, { tail }]) => tail.length > 0).map(([partition]) => partition)
     if (waiting.length === 0) return false
-    round = { through: lastId(), partitions: waiting.sort((a, b) => b - a) }
+    const isScattered = aggregateIds.size >= scatteredAggregatesMin
+    round = { through: lastId(), partitions: waiting.sort((a, b) => b - a), isScattered }
+    aggregateIds.clear()
     rows = 0
     bytes = 0
     owedRows = 0
@@ -127,7 +144,7 @@ export function createTailFold(components: {
   )
 
   /** Runs one transaction of the round. */
-  function step({ through, partitions: left }: NonNullable<typeof round>, rowsMax: number): void {
+  function step({ through, partitions: left, isScattered }: NonNullable<typeof round>, rowsMax: number): void {
     const slice = takeSlice(left, through, rowsMax)
     if (slice.length === 0) {
       const upTo = Math.min(through, (readFirstId.get() ?? through) - 1 + purgeRowsMax)
@@ -139,7 +156,10 @@ export function createTailFold(components: {
       onPurged()
       return
     }
+    const beganMs = performance.now()
     copySlice(slice)
+    if (left.length > 0) affordableRows = (rowsMax * scatteredMsMax) / (performance.now() - beganMs)
+    if (isScattered) onScattered()
     for (const { written, entries } of slice) {
       written.tail.splice(0, entries.length)
       for (const entry of entries) {
@@ -157,7 +177,7 @@ export function createTailFold(components: {
     const slice: Share[] = []
     let rows = 0
     let bytes = 0
-    const isFull = (): boolean => rows >= rowsMax || bytes >= sliceBytesMax
+    const isFull = (): boolean => rows >= rowsMax || bytes >= bytesOf(Math.max(rowsMax, sliceRowsMax))
     for (let partition = left.at(-1); partition !== undefined && !isFull(); partition = left.at(-1)) {
       const written = partitions.get(partition)
       const entries: TailEntry[] = []
@@ -173,14 +193,22 @@ export function createTailFold(components: {
     return slice
   }
 
-  const isDue = (rows: number): boolean =>
-    owedRows >= rows || owedBytes >= (rows / sliceRowsMax) * sliceBytesMax
+  const isDue = (rows: number): boolean => owedRows >= rows || owedBytes >= bytesOf(rows)
+
+  /** Returns the size of the next slice, which only a scattered round raises. */
+  function sliceRows(usualRows: number): number {
+    if (round?.isScattered !== true) return usualRows
+    const wanted = (usualCommitRows - 1) * scatteredRowsPerCommitRow
+    return Math.max(usualRows, Math.min(wanted, affordableRows, scatteredRowsMax))
+  }
 
   return {
     appended(amount) {
       rows += amount.rows
       bytes += amount.bytes
       commitRows += amount.rows
+      if (amount.aggregateId !== undefined && aggregateIds.size < scatteredAggregatesMin)
+        aggregateIds.add(amount.aggregateId)
       if (round === null) return
       owedRows += amount.rows * pace
       owedBytes += amount.bytes * pace
@@ -190,24 +218,26 @@ export function createTailFold(components: {
       commitRows = 0
       const inGap = usualCommitRows < fullCommitRows ? gapRowsMax : sliceRowsMax
       if (round === null && (rows >= roundRowsMin || bytes >= roundBytesMin)) begin()
-      if (round === null || !isDue(inGap)) return
+      if (round === null || !isDue(sliceRows(inGap))) return
       unsynced(database, () => {
         while (round !== null) {
           const isWaitedFor = isBusy()
-          if (!isDue(isWaitedFor ? rowsDeferredMax : inGap)) return
-          step(round, isWaitedFor ? sliceRowsMax : inGap)
+          if (!isDue(isWaitedFor ? rowsDeferredMax : sliceRows(inGap))) return
+          step(round, sliceRows(isWaitedFor ? sliceRowsMax : inGap))
         }
       })
     },
     foldStep(rowsMin) {
       if (round === null && (rows < rowsMin || !begin())) return false
       unsynced(database, () => {
-        if (round !== null) step(round, sliceRowsMax)
+        if (round !== null) step(round, sliceRows(sliceRowsMax))
       })
       return true
     },
   }
 }
+
+const bytesOf = (rows: number): number => (rows / sliceRowsMax) * sliceBytesMax
 
 function idsOf(entries: readonly TailEntry[]): number[] {
   const ids: number[] = []

@@ -76,6 +76,8 @@ export interface SqliteWriterOptions extends Pick<Parameters<typeof migrate>[1],
   readonly onNotDeleted?: (partition: number) => void
   /** Removed events have left rows or blocks. The write-ahead log still holds the old pages. */
   readonly onErased?: () => void
+  /** A fold has changed pages all over the index by aggregate. */
+  readonly onScatteredFold?: () => void
   /** Damage keeps removed events in rows: those of this aggregate, or of unknown ones. */
   readonly onNotErased?: (aggregate: AggregateKey | null, error: unknown) => void
   /** Called before and after damaged tables are rebuilt. Nothing is committed in between. */

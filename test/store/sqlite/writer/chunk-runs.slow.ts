@@ -80,7 +80,7 @@ t.test('a kill during a run loses only that run, and the copy resumes', async t 
 })
 
 /** Returns the length of the WAL at each checkpoint, in pages, after a copy. */
-async function checkpointsAfterCopy(t, { commits, pagesPerCommit }) {
+async function checkpointsAfterCopy(t, { commits, pagesPerCommit, scatteredCommits = 0 }) {
   const { path } = await open(t)
   let nowMs = 0
   t.capture(performance, 'now', () => nowMs)
@@ -97,6 +97,7 @@ async function checkpointsAfterCopy(t, { commits, pagesPerCommit }) {
   checkpoints.noteCopy()
   for (; nowMs < commits * 1000; nowMs += 1000) {
     pages += pagesPerCommit
+    if (nowMs < scatteredCommits * 1000) checkpoints.noteScatteredFold()
     checkpoints.keepUp()
     checkpoints.finish(() => false)
   }
@@ -106,6 +107,11 @@ async function checkpointsAfterCopy(t, { commits, pagesPerCommit }) {
 
 t.test('a copy brings one checkpoint forward', async t => {
   t.same(await checkpointsAfterCopy(t, { commits: 38, pagesPerCommit: 1000 }), [6000, 16_000, 16_000])
+})
+
+t.test('scattered folds postpone checkpoints, but not that of a copy', async t => {
+  const load = { commits: 66, pagesPerCommit: 1000, scatteredCommits: 20 }
+  t.same(await checkpointsAfterCopy(t, load), [6000, 44_000, 16_000])
 })
 
 t.test('the threshold returns to normal even if the next transaction alone exceeds it', async t => {
