@@ -1,6 +1,7 @@
 // The port for a local store, which holds one node's replicas. glyn-node replicates it with Raft. The adapters are in
 // memory/ and sqlite/.
 import type { AggregateKey } from '../core/aggregate/command.ts'
+import type { removedEventType } from '../core/aggregate/system-types.ts'
 import type { SubscriptionFilter } from '../core/events/event-filter.ts'
 import type { StoredEvent } from '../core/events/record.ts'
 import type { OffloadedBlock } from '../core/history/history-offloaded.ts'
@@ -269,9 +270,9 @@ export interface LocalStore {
   whenFailed?(): Promise<Error>
   /**
    * Returns the kinds of stored events, including uncommitted ones. The counts are maintained on writing, so the cost
-   * does not grow with the history.
+   * does not grow with the history. The newest events are counted on reading, which is much faster with an `eventType`.
    */
-  eventKinds(): readonly EventKind[]
+  eventKinds(eventType?: typeof removedEventType): readonly EventKind[]
   /** Lists snapshots after `after`, ordered by type and id, for checking and rebuilding them. */
   snapshots(filter: KeyRange): readonly Snapshot[]
   /**

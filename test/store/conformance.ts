@@ -520,6 +520,7 @@ export async function testConformance(t: Test, subject: ConformanceSubject): Pro
         'Opened: 1 of 1',
         'glyn.Removed: 2 of 0',
       ])
+    t.match(store.eventKinds('glyn.Removed'), [{ eventType: 'glyn.Removed', events: 2 }])
     const snapshots = (): string[] =>
       store.snapshots({ limit: 9 }).map(({ aggregate, sequence }) => `${aggregate.id}:${sequence}`)
     t.strictSame(snapshots(), ['b:1', 'c:4'])

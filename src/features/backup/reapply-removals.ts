@@ -14,7 +14,7 @@ export async function reapplyRemovals(
   store: Pick<LocalStore, 'readPartition' | 'readAggregate' | 'removeEvents' | 'eventKinds'>,
   ends: ReadonlyMap<number, number>,
 ): Promise<void> {
-  if (!store.eventKinds().some(({ eventType }) => eventType === removedEventType)) return
+  if (store.eventKinds(removedEventType).length === 0) return
   const filter = { eventTypes: removingTypes }
   for (const [partition, throughIndex] of ends) {
     const read = (afterIndex: number): EventPage =>

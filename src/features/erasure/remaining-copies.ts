@@ -65,7 +65,7 @@ export async function findEndedAggregates(
   store: Pick<LocalStore, 'eventKinds'>,
   aggregates: readonly AggregateKey[],
 ): Promise<readonly AggregateKey[]> {
-  if (!store.eventKinds().some(({ eventType }) => eventType === removedEventType)) return []
+  if (store.eventKinds(removedEventType).length === 0) return []
   const found = aggregates.map(async aggregate => {
     const partition = partitionOf(aggregate)
     if (engine.status(partition)?.canServe !== true) return []

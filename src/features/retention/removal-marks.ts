@@ -163,7 +163,7 @@ export function createRemovalMarks(needs: RemovalMarksNeeds): RemovalMarks {
   }
 
   async function scanAll(): Promise<void> {
-    const hasAny = store.eventKinds().some(({ eventType }) => eventType === removedEventType)
+    const hasAny = store.eventKinds(removedEventType).length > 0
     for (const partition of needs.dataPartitions()) {
       if (stopped.signal.aborted) return
       // No committed event is a tombstone.

@@ -10,7 +10,7 @@ import { currentTypes } from '../../core/events/upcast.ts'
 import { durationMs } from '../../core/text/delay.ts'
 import { instanceType, type Reacted, reactedType } from '../../readers/process/process-aggregate.ts'
 import type { Reactions } from '../../readers/reaction-host/reactions.ts'
-import type { EventKind } from '../../store/store.ts'
+import type { LocalStore } from '../../store/store.ts'
 import {
   endAggregates,
   endInstances,
@@ -42,7 +42,7 @@ export interface RetentionRulesNeeds extends RetentionActionNeeds {
   readonly aggregates: ReadonlyMap<string, { readonly definition: AnyAggregate }>
   /** True if this node compresses old events. */
   readonly compresses: boolean
-  readonly eventKinds: () => readonly EventKind[]
+  readonly eventKinds: LocalStore['eventKinds']
 }
 
 /** The events for which a rule waits. */
@@ -122,9 +122,7 @@ export function createRetentionRules(needs: RetentionRulesNeeds): () => readonly
 
   /** These rules resume from the progress of the former release rule. */
   function rulesOfFormerEnds(): readonly RetentionRule[] {
-    const types = needs
-      .eventKinds()
-      .flatMap(({ aggregateType, eventType }) => (eventType === removedEventType ? aggregateType : []))
+    const types = needs.eventKinds(removedEventType).map(({ aggregateType }) => aggregateType)
     return [...new Set(types)]
       .filter(type => !isSystemType(type) && aggregates.get(type)?.definition.ends === undefined)
       .map(type => ({ ...release({ type, owner: type }, 'ended', null), act: reportFormerEnds(needs) }))

@@ -440,7 +440,8 @@ export function createMemoryStore(options: MemoryStoreOptions = {}): LocalStore 
       }
       return listed
     },
-    eventKinds: () => kinds.list(),
+    eventKinds: type =>
+      type === undefined ? kinds.list() : kinds.list().filter(({ eventType }) => eventType === type),
     highestStamp: () => Number(settings.get(highestStampSetting) ?? 0),
     countRemoved: type => [...removals.keys()].filter(key => key.startsWith(keyOf({ type, id: '' }))).length,
     snapshots: ({ type, after, limit }) =>

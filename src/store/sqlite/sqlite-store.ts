@@ -175,7 +175,7 @@ function createStore(components: {
     whenFailed: () => writer.failed,
     problems: () => [...writer.problems(), ...[...damage].map(text => ({ text, stopsWrites: false }))],
     aggregates: filter => read(() => reader.aggregates(filter)),
-    eventKinds: () => read(() => reader.eventKinds()),
+    eventKinds: eventType => read(() => reader.eventKinds(eventType)),
     highestStamp: () => read(() => reader.highestStamp()),
     countRemoved: type => read(() => reader.countRemoved(type)),
     snapshots: filter => read(() => reader.snapshots(filter)),

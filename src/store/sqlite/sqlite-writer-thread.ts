@@ -10,7 +10,12 @@ import { lockHoldersOf } from './locks/lock-holders.ts'
 import { watchOpenFiles } from './locks/open-files.ts'
 import { isLocked, toErrorMessage, toStoreError } from './sqlite-errors.ts'
 import { createCheckpoints } from './writer/checkpoints.ts'
-import { busyMs, openSqliteWriter, type SqliteWriter, type SqliteWriterOptions } from './writer/sqlite-writer.ts'
+import {
+  busyMs,
+  openSqliteWriter,
+  type SqliteWriter,
+  type SqliteWriterOptions,
+} from './writer/sqlite-writer.ts'
 import { unpackWrites } from './writer/write-codec.ts'
 import type { LockWaiting } from './writer/write-transaction.ts'
 import type {

@@ -3,7 +3,7 @@ import type { Database } from 'better-sqlite3'
 import { removedEventType } from '../../../core/aggregate/system-types.ts'
 import type { StoredEvent } from '../../../core/events/record.ts'
 import { beginnings } from '../../removed-events.ts'
-import type { EventKind } from '../../store.ts'
+import type { EventKind, LocalStore } from '../../store.ts'
 import { unlessCorrupt } from '../sqlite-errors.ts'
 import { rowIndexMax, rowsBetween } from './row-id.ts'
 
@@ -147,17 +147,19 @@ export function createKindsOfLog(database: Database): KindsOfLog {
  * Returns a function that lists the kinds in log and tail across all partitions, ordered by aggregate type, event type
  * and version. While the table is damaged, it returns the last result and {@link uncountedKind}.
  */
-export function prepareEventKinds(database: Database, onDamage?: () => void): () => readonly EventKind[] {
+export function prepareEventKinds(database: Database, onDamage?: () => void): LocalStore['eventKinds'] {
+  const isWanted = '(:type is null or event_type = :type)'
   // SQLite takes the bare columns from the row that supplies min(), which is in the lowest partition.
-  const read = database.prepare<[], KindRow>(
+  const read = database.prepare<[{ readonly type: string | null }], KindRow>(
     `with unfolded as (
        select tail.partition as partition, aggregate_type, event_type, event_version, count(*) as events,
          ${countAggregates('tail')} as aggregates, min(idx) as first_idx
        from tail cross join partitions on partitions.partition = tail.partition left join removals using (aggregate_type, aggregate_id)
-       where idx > last_idx and kind = 'command' and ${isLeft}
+       where ${isWanted} and idx > last_idx and kind = 'command' and ${isLeft}
        group by tail.partition, aggregate_type, event_type, event_version
      ), everywhere as (
        select partition, aggregate_type, event_type, event_version, events, aggregates, first_idx from event_kinds
+       where ${isWanted}
        union all
        select partition, aggregate_type, event_type, event_version, events, aggregates, first_idx from unfolded
      )
@@ -167,19 +169,24 @@ export function prepareEventKinds(database: Database, onDamage?: () => void): ()
      from everywhere group by aggregate_type, event_type, event_version
      order by aggregate_type, event_type, event_version`,
   )
-  let last: readonly EventKind[] = []
-  function readAll(): readonly EventKind[] {
-    last = read.all().map(({ partition, firstIndex, place: _, ...kind }) => ({
+  const last = new Map<string | null, readonly EventKind[]>()
+  function readAll(type: string | null): readonly EventKind[] {
+    const kinds = read.all({ type }).map(({ partition, firstIndex, place: _, ...kind }) => ({
       ...kind,
       first: { partition, index: firstIndex },
     }))
-    return last
+    last.set(type, kinds)
+    return kinds
   }
-  return () =>
-    unlessCorrupt(readAll, () => {
-      onDamage?.()
-      return [...last, { ...uncountedKind, events: 1, aggregates: 0, first: { partition: 1, index: 1 } }]
-    })
+  return eventType =>
+    unlessCorrupt(
+      () => readAll(eventType ?? null),
+      () => {
+        onDamage?.()
+        const uncounted = { ...uncountedKind, events: 1, aggregates: 0, first: { partition: 1, index: 1 } }
+        return [...(last.get(eventType ?? null) ?? []), uncounted]
+      },
+    )
 }
 
 type KindRow = Omit<EventKind, 'first'> & {

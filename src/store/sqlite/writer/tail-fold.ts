@@ -51,7 +51,11 @@ const rowsDeferredMax = 4 * sliceRowsMax
 
 export interface TailFold {
   /** Reports the rows of an entry that was appended to the tail, and its aggregate if that is known. */
-  appended(amount: { readonly rows: number; readonly bytes: number; readonly aggregateId?: string | undefined }): void
+  appended(amount: {
+    readonly rows: number
+    readonly bytes: number
+    readonly aggregateId?: string | undefined
+  }): void
   /**
    * During a round, folds slightly more than was appended since the last call, which limits the tail to about two
    * rounds. Outside a round it costs nothing. `isBusy` is checked before each slice, and some slices are deferred while
@@ -90,7 +94,11 @@ export function createTailFold(components: {
    * The current round covers the rows up to the id `through`. When no partitions are left, those rows are deleted from
    * the tail.
    */
-  let round: { readonly through: number; readonly partitions: number[]; readonly isScattered: boolean } | null = null
+  let round: {
+    readonly through: number
+    readonly partitions: number[]
+    readonly isScattered: boolean
+  } | null = null
   /** The amount appended since the last round started. */
   let rows = 0
   let bytes = 0
@@ -144,7 +152,10 @@ export function createTailFold(components: {
   )
 
   /** Runs one transaction of the round. */
-  function step({ through, partitions: left, isScattered }: NonNullable<typeof round>, rowsMax: number): void {
+  function step(
+    { through, partitions: left, isScattered }: NonNullable<typeof round>,
+    rowsMax: number,
+  ): void {
     const slice = takeSlice(left, through, rowsMax)
     if (slice.length === 0) {
       const upTo = Math.min(through, (readFirstId.get() ?? through) - 1 + purgeRowsMax)
