@@ -81,6 +81,7 @@ export function createBackupCommand(context: CommandContext): Command {
     const problems: string[] = []
     const keep = checkKeep(flags.keep, name)
     const audit = new KeyAudit(undefined)
+    const needsKeys = (): boolean => audit.report().encryptedEvents > 0
     const log = createStderrLog(io, { level: 'warn' })
     let keyLocation: string | undefined
     const summary = await untilStopped(io, 'the backup was not completed', signal =>
@@ -88,12 +89,13 @@ export function createBackupCommand(context: CommandContext): Command {
         let summary: BackupSummary | undefined
         await withControlClient(io, flags, async client => {
           const bytes = client.backup({ signal })
-          const reading = { onProgress, signal, onPart: (part: BackupPart) => audit.take(part, signal) }
+          const onPart = (part: BackupPart) => (needsKeys() ? undefined : audit.take(part, signal))
+          const reading = { onProgress, signal, onPart }
           summary = await (name === null
             ? readToEnd(bytes, 'the backup', { ...reading, onBytes: part => put(io, part) })
             : saveBackup(bytes, name.file, reading))
           const file = name?.file ?? null
-          if (flags.withoutKeys !== true && audit.report().encryptedEvents > 0)
+          if (flags.withoutKeys !== true && needsKeys())
             keyLocation = await saveKeys(client, summary, { file, log, signal }).catch((error: unknown) => {
               signal.throwIfAborted()
               throw keysNotSaved(file, error)

@@ -10,8 +10,8 @@ import type { Log } from '../../core/log.ts'
 import { type FindKeyCopy, KeyAudit } from '../../features/archive/keys/key-audit.ts'
 import { listKeyObjects } from '../../features/archive/keys/key-objects.ts'
 import { openObjectStore } from '../../features/archive/locations/open-object-store.ts'
-import type { BackupHeader } from '../../features/backup/backup-contents.ts'
-import { verifyBackup } from '../../features/backup/save-backup.ts'
+import type { BackupSummary } from '../../features/backup/backup-contents.ts'
+import { rereadBackup } from '../../features/backup/save-backup.ts'
 import { removeFolder } from '../../machine/remove-file.ts'
 import { ignoreInGit } from '../../platform/ignore-in-git.ts'
 import { openLocation } from './archived.ts'
@@ -23,10 +23,10 @@ const keyFolderOf = (file: string): string => join(dirname(file), keyFolderName)
 /** Returns the location that has the keys of this backup. `file` is null for stdout. Throws if they could not be saved. */
 export async function saveKeys(
   { archive }: Pick<NodeApi, 'archive'>,
-  { cluster }: BackupHeader,
+  summary: BackupSummary,
   { file, log, signal }: { readonly file: string | null; readonly log: Log; readonly signal: AbortSignal },
 ): Promise<string> {
-  if (cluster.keyLocation !== undefined) return (await archive.saveKeys({ signal })).location
+  if (summary.cluster.keyLocation !== undefined) return (await archive.saveKeys({ signal })).location
   if (file === null) throw new GlynError('INVALID_ARGUMENT', 'a backup to stdout has no folder for them')
   const folder = keyFolderOf(file)
   const location = pathToFileURL(folder).href
@@ -39,7 +39,7 @@ export async function saveKeys(
   }
   // A node on another machine may have written to a folder of the same name.
   const audit = new KeyAudit(await openObjectStore(location))
-  await verifyBackup(file, { skipsContent: true, onPart: part => audit.take(part, signal) })
+  for await (const part of rereadBackup(file, summary)) await audit.take(part, signal)
   const faults = keyFaults(audit.report())
   if (faults.length > 0) throw new GlynError('FILE_DAMAGED', faults.join('\n'))
   return location

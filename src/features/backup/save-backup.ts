@@ -7,9 +7,10 @@ import { toFileError } from '../../machine/file-error.ts'
 import { machineFaults } from '../../machine/machine-faults.ts'
 import { refuseForeignPart } from '../../machine/partial-file.ts'
 import { removeAfterFailure, removeFile } from '../../machine/remove-file.ts'
+import { decodeEntries } from '../../pubsub/topic-message.ts'
 import { syncDirectory } from '../../store/sync-directory.ts'
 import type { BackupHeader, BackupPart, BackupSummary } from './backup-contents.ts'
-import { backupMagic } from './backup-frames.ts'
+import { backupMagic, readFrames } from './backup-frames.ts'
 import { partOf } from './backup-series.ts'
 import { type ReadBackupOptions, readBackup } from './read-backup.ts'
 
@@ -41,11 +42,17 @@ export async function saveBackup(
     const handle = await open(part, 'wx', 0o600)
     try {
       created = await handle.stat({ bigint: true })
+      // A frame is written while the next one is verified.
+      let writing: Promise<void> | undefined
       const onBytes = async (bytes: Buffer): Promise<void> => {
+        await writing
         options.signal.throwIfAborted()
-        await handle.writeFile(bytes)
+        writing = handle.writeFile(bytes)
+        // The next `await` throws the error, unless reading has failed first.
+        writing.catch(() => {})
       }
       const summary = await readToEnd(source, 'the backup', { ...options, onBytes })
+      await writing
       await handle.sync()
       if (!(await isSameFile(part, created)) || existsSync(file))
         throw new GlynError(
@@ -82,16 +89,36 @@ async function isSameFile(path: string, created: BigIntStats): Promise<boolean> 
   }
 }
 
+const readFile = (file: string) => createReadStream(file, { highWaterMark: 1024 * 1024 })
+
 /** Throws FILE_DAMAGED with the kind and location of the damage, and INVALID_ARGUMENT if the file cannot be read. */
-export async function verifyBackup(
-  file: string,
-  options: BackupProgress & ReadBackupOptions = {},
-): Promise<BackupSummary> {
+export async function verifyBackup(file: string, options: BackupProgress = {}): Promise<BackupSummary> {
   try {
-    return await readToEnd(createReadStream(file, { highWaterMark: 1024 * 1024 }), file, options)
+    return await readToEnd(readFile(file), file, options)
   } catch (error) {
     throw toFileError(error, file)
   }
+}
+
+/**
+ * Yields the parts of a file that {@link saveBackup} has just verified and written. It checks only the checksums of the
+ * frames, and throws like {@link verifyBackup}.
+ */
+export async function* rereadBackup(file: string, summary: BackupSummary): AsyncGenerator<BackupPart> {
+  yield { type: 'header', header: summary }
+  let end = 0
+  try {
+    for await (const { kind, body, offset, bytes, isChecksumValid } of readFrames(readFile(file))) {
+      if (!isChecksumValid) break
+      end = offset + bytes.length
+      if (kind === 'entries') yield { type: 'entries', ...decodeEntries(body) }
+    }
+  } catch (error) {
+    throw toFileError(error, file)
+  }
+  if (end !== summary.bytes)
+    throw new GlynError('FILE_DAMAGED', `${file}, byte ${end}: it has changed since it was written`)
+  yield { type: 'end', summary }
 }
 
 export async function readToEnd(

@@ -1,10 +1,15 @@
 // The file of a backup: whole or refused, with the place of the damage.
-import { existsSync, readdirSync } from 'node:fs'
+import { existsSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import type { BackupSummary } from '../../../src/features/backup/backup-contents.ts'
 import { readBackup } from '../../../src/features/backup/read-backup.ts'
-import { readToEnd, saveBackup, verifyBackup } from '../../../src/features/backup/save-backup.ts'
+import {
+  readToEnd,
+  rereadBackup,
+  saveBackup,
+  verifyBackup,
+} from '../../../src/features/backup/save-backup.ts'
 import { writeBackup } from '../../../src/features/backup/write-backup.ts'
 import type { Entry } from '../../../src/raft/entry.ts'
 import { eventually } from '../../support/eventually.ts'
@@ -83,6 +88,19 @@ t.test('what fails on the way is told to the reader, and leaves no file', async 
     message: /already exists/,
   })
   await t.rejects(verifyBackup(join(file, 'no')), { code: 'INVALID_ARGUMENT' })
+})
+
+t.test('a saved file is read again with the same parts, and refused if it has changed', async t => {
+  const file = join(t.testdir(), 'x.backup')
+  const bytes = await bytesOf()
+  const summary = await saveBackup(pieces(bytes), file, { signal })
+  const reread = () => Array.fromAsync(rereadBackup(file, summary))
+  t.match(await reread(), await Array.fromAsync(readBackup(pieces(bytes), 'file')))
+  const middle = bytes.length >> 1
+  for (const changed of [bytes.with(middle, bytes.readUint8(middle) ^ 1), bytes.subarray(0, -1)]) {
+    writeFileSync(file, changed)
+    await t.rejects(reread(), { code: 'FILE_DAMAGED', message: /has changed since it was written/ })
+  }
 })
 
 t.test('of two that write the same file one ends, and what it leaves is whole', async t => {
