@@ -1,7 +1,23 @@
 // A request whose response is read as a whole. A call needs neither a stream nor a signal, which would cost more than the
 // rest of a command.
-import type { PoolRequest, RequestInPool } from './http-calls.ts'
+import type { Dispatcher } from 'undici'
 import type { ResponseHead } from './own-answers.ts'
+
+export interface PoolRequest {
+  readonly method: 'GET' | 'POST' | 'DELETE'
+  readonly path: string
+  readonly headers: Readonly<Record<string, string>>
+  readonly signal: AbortSignal
+  readonly body?: string | undefined
+  readonly headersTimeout?: number
+  readonly bodyTimeout?: number
+}
+
+type PoolBody = AsyncIterable<Uint8Array> & Pick<Dispatcher.ResponseData['body'], 'text' | 'bytes' | 'dump'>
+
+export type RequestInPool = (
+  request: PoolRequest,
+) => Promise<{ statusCode: number; headers: NodeJS.Dict<unknown>; body: PoolBody }>
 
 export type WholeRequest = Pick<PoolRequest, 'method' | 'path' | 'headers' | 'body'>
 

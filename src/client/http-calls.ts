@@ -1,6 +1,5 @@
 // HTTP calls to a control server. Every call has a deadline, and every connection failure becomes a GlynError.
 
-import type { Dispatcher } from 'undici'
 import { toKeyPair } from '../api/access/key-pair.ts'
 import { GlynError, hasCode, messageOf } from '../core/errors.ts'
 import { fakeTimersHint, systemClock } from '../platform/system-clock.ts'
@@ -8,7 +7,14 @@ import { runWithHardDeadline } from '../time/waiting.ts'
 import type { ClusterChoice } from './cluster-choice.ts'
 import { explainFailure, latePhaseOf } from './connection-failures.ts'
 import { guardPaths } from './decoding-proxy.ts'
-import { type BeginExchange, type Exchange, requestAdmitted, type WholeRequest } from './exchange.ts'
+import {
+  type BeginExchange,
+  type Exchange,
+  type PoolRequest,
+  type RequestInPool,
+  requestAdmitted,
+  type WholeRequest,
+} from './exchange.ts'
 import {
   type Endpoint,
   isStream,
@@ -47,14 +53,6 @@ export interface HttpTarget {
   /** Shared by all connections of a client with several addresses. */
   readonly cluster?: ClusterChoice | undefined
 }
-
-export type PoolRequest = Pick<HttpStream, 'path' | 'headers' | 'signal'> &
-  Pick<HttpCall, 'method'> & { body?: string | undefined; headersTimeout?: number; bodyTimeout?: number }
-type PoolBody = AsyncIterable<Uint8Array> & Pick<Dispatcher.ResponseData['body'], 'text' | 'bytes' | 'dump'>
-
-export type RequestInPool = (
-  request: PoolRequest,
-) => Promise<{ statusCode: number; headers: NodeJS.Dict<unknown>; body: PoolBody }>
 
 /** The connections to one address. */
 interface Pool {
