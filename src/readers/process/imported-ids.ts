@@ -116,8 +116,15 @@ export async function judgeStep(
   const step = JSON.parse(row.data) as Reacted
   if (step.input.type !== 'timer') return 'unknown'
   const name = scheduleOf(step)
-  // The replay has restarted a single timer, which may have fired before the export.
-  if (name === undefined) return asEvent
   // With `again()`, the code may count the firings, and then repeats the earlier ones on new dates.
-  return step.timers?.find(timer => timer.name === name)?.again === undefined ? 'new' : 'unknown'
+  if (name !== undefined)
+    return step.timers?.find(timer => timer.name === name)?.again === undefined ? 'new' : 'unknown'
+  // Only such code can end a schedule in its firing, and only the step that set the timer then shows the schedule.
+  const { name: fired, setBy } = step.input
+  const instance = { type: row.aggregateType, id: row.aggregateId }
+  const [setting] = await readEvent({ aggregate: instance, sequence: setBy }, options)
+  const { timers = [] } = JSON.parse(setting?.data ?? '{}') as Partial<Reacted>
+  if (timers.some(timer => timer.name === fired && timer.every !== undefined)) return 'unknown'
+  // The replay has restarted a single timer, which may have fired before the export.
+  return asEvent
 }

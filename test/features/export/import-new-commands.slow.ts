@@ -5,6 +5,7 @@ import { exportToStream, runImport, runningSource } from '../../../src/features/
 import {
   after,
   again,
+  cancel,
   defineActivity,
   defineAggregate,
   defineProcess,
@@ -346,6 +347,20 @@ t.test('an operator decides whether a replayed schedule with again() repeats its
     await world.advance(6000)
     t.match(await node.processes.refused('payout'), [{ command: 'Credit', code: 'answered_before_import' }])
     t.same(await creditsOf(node), [9])
+    await node.processes.retryRefused('payout', { all: true })
+    t.same(await creditsOf(node), [9, 9])
+  })
+})
+
+t.test('the firing that cancels a replayed schedule with again() is not skipped', async t => {
+  const react =
+    (...last) =>
+    (_, __, timer) =>
+      timer === undefined ? every('5s', again(), { name: 'bill' }) : [credit(9), ...last]
+  const first = await runCluster(t, null, payout(react()), (world, node) => pay(world, node, 1, 7000))
+  await runCluster(t, first, payout(react(cancel('bill')), replaying), async (world, node) => {
+    await world.advance(6000)
+    t.match(await node.processes.refused('payout'), mayRepeat)
     await node.processes.retryRefused('payout', { all: true })
     t.same(await creditsOf(node), [9, 9])
   })
