@@ -448,6 +448,30 @@ t.test('the search of a story is not dropped because that of another is running'
   }),
 )
 
+t.test('a repeat completes the story although the log keeps growing', t =>
+  onVirtualTime(t, async world => {
+    const node = await world.start('a', { aggregates, partitions: 1 })
+    await callsOf(node).emit('Placed')
+    await happen(node, ['order', 'Metered'], 1100)
+    t.ok((await node.story('order/o1')).isSearching)
+    await world.advance(2000)
+    await happen(node, ['order', 'Metered'], 1100)
+    const metadata = { 'glyn.causationId': 'order/o1/1' }
+    await node.execute('order', 'for-o1', { type: 'Noted', data: {} }, { metadata })
+    const { boxes, notes } = await node.story('order/o1')
+    t.strictSame([boxes.map(({ id }) => id), notes], [['order/o1/1', 'order/for-o1/1'], []])
+  }),
+)
+
+t.test('a test cluster finishes the search of a story before it skips time', async t => {
+  const { cluster, node, emit } = await start(t, {})
+  await emit('Placed')
+  await happen(node, ['order', 'Metered'], 2100)
+  t.ok((await node.story('order/o1')).isSearching)
+  await cluster.advance('10s')
+  t.strictSame((await node.story('order/o1')).notes, [])
+})
+
 t.test('a refused command that an operator has retried is found in a long log without handlers', async t => {
   const reserve = send(stock, 'pen', { type: 'Reserve' })
   const billing = processOf(() => [reserve], { filter })

@@ -28,6 +28,8 @@ const scanMsMax = 3800
 /** A story waits for about this many entries of the backward scan. A log that is no longer is always searched. */
 const awaitedEntries = 1000
 const awaitedChunk = 25
+/** A repeated story also waits for the entries since the last scan, unless there are more than this. */
+const awaitedNewMax = 20_000
 /** A story waits for the page after this many of its events. */
 const awaitedMomentsMax = 10
 /** The story is sent before the search continues. */
@@ -155,6 +157,12 @@ export function createEventFinder(needs: FinderNeeds): EventFinder {
 
   async function continueSearches(): Promise<void> {
     background = 'running'
+    // A skip of time would leave the search where it is.
+    const unregister = clock.skips?.register({
+      isBusy: () => true,
+      dueInMs: () => Number.POSITIVE_INFINITY,
+      wake() {},
+    })
     try {
       for (const [sinceMs, events] of queued) {
         await pause(clock, continueAfterMs, needs.closed)
@@ -167,6 +175,8 @@ export function createEventFinder(needs: FinderNeeds): EventFinder {
     } catch (error) {
       queued.clear()
       background = { error }
+    } finally {
+      unregister?.()
     }
   }
 
@@ -187,14 +197,21 @@ export function createEventFinder(needs: FinderNeeds): EventFinder {
   /** Returns the time reached, or 0 if the scan is complete. */
   async function scanBriefly(cache: typeof known, sinceMs: number, isShort: boolean): Promise<number> {
     const heads = feed.heads()
-    const scans = [...heads].map(([partition, through]) => {
+    let newEntries = 0
+    for (const [partition, head] of heads) newEntries += head - (cache.scanned.get(partition)?.high ?? head)
+    // Otherwise a log that grows by more than a brief scan between two requests would leave every story incomplete.
+    const catchesUp = cache.requested.has(sinceMs) && newEntries <= awaitedNewMax
+    const visit = (row: StoredEvent): void => addLink(cache, row)
+    const scans = [...heads].map(async ([partition, through]) => {
+      const onlyNew = { through, mustStop: () => false, isEnough: () => true, visit }
+      if (catchesUp) await scanBackwards(needs, cache.scanned, partition, onlyNew)
       let chunksLeft = Math.ceil(awaitedEntries / awaitedChunk / heads.size)
-      return scanBackwards(needs, cache.scanned, partition, {
+      return await scanBackwards(needs, cache.scanned, partition, {
         through,
         chunk: awaitedChunk,
         mustStop: () => !isShort && chunksLeft-- <= 0,
         isEnough: oldestMs => oldestMs < sinceMs,
-        visit: row => addLink(cache, row),
+        visit,
       })
     })
     return Math.max(0, ...(await Promise.all(scans)))
