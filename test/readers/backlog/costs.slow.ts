@@ -86,7 +86,7 @@ t.test('neither unwanted events nor the rows of one turn grow with the history',
         node.story('order/order-0'),
         ...['p', 'q', 'r', 's', 't'].map(id => node.find(`no-${id}`)),
       ])
-      t.ok(counts.rows >= 6 * size, 'a story and five searches scan the whole history')
+      t.ok(counts.rows >= 5 * size, 'five searches scan the whole history')
       t.ok(counts.rowsPerTurn <= 3200, `they read ${counts.rowsPerTurn} rows in one turn`)
     }
   }),
