@@ -175,8 +175,7 @@ function queryReader(
     next,
     checkpoint: async partition => status.positions[partition] ?? 0,
     async commit(timeoutMs) {
-      if (host.isAheadOfFile(name))
-        await host.ask(name, 'a commit', {}, { kind: 'seen', partial: true, timeoutMs })
+      if (host.isAheadOfFile(name)) await host.ask(name, 'a commit', {}, { kind: 'commit', timeoutMs })
     },
     sync: timeoutMs => host.ask(name, 'the fsync of its file', {}, { kind: 'sync', timeoutMs }),
     hasParked: async aggregate =>

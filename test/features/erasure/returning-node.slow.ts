@@ -82,6 +82,18 @@ test('a read model that needs an operator stays out of service until its rebuild
   t.same(await ask(b, 'names'), ['former', 'bob'])
 })
 
+test('while it is out of service and busy, it can still be compared with a replay', async (t, world) => {
+  const scene = await startScene(t, world, { beforeLeaving: (_a, b) => accept(b) })
+  await scene.a.forget('ann')
+  const b = await scene.startB()
+  for (let tenth = 0; tenth < 25; tenth += 1) {
+    await Promise.all(Array.from({ length: 20 }, () => pay(scene.a, 'bob')))
+    await world.advance(100)
+  }
+  t.match(await b.queries.verify('people'), { error: null })
+  await t.rejects(ask(b, 'names'), withheld)
+})
+
 test('but it answers if another member still has her, because forget has not succeeded', async (t, world) => {
   const scene = await startScene(t, world, { beforeLeaving: (...nodes) => Promise.all(nodes.map(accept)) })
   t.match(await scene.a.forget('ann'), { complete: false })

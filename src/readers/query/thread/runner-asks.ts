@@ -145,7 +145,9 @@ export function createRunnerAsks(init: RunnerAsksInit): RunnerAsks {
       }
       case 'watch':
         return await answerSlice(id, parameters as WatchSlice, calls)
+      // The runner commits when it receives these requests.
       case 'seen':
+      case 'commit':
         return encodeJson(null)
       case 'parked':
         return encodeJson(operations(id).list((parameters as { readonly limit: number }).limit))

@@ -236,7 +236,7 @@ export class Verifier {
     await version.catchUp()
     const options = { kind: 'image', timeoutMs: limits.stallMsMax, signal } as const
     const { lateEntries } = version.reports
-    if (version.isAheadOfFile()) await version.ask('a commit', {}, { ...options, kind: 'seen' })
+    if (version.isAheadOfFile()) await version.ask('a commit', {}, { ...options, kind: 'commit' })
     const live = this.#scratch === null ? { bytes: await version.ask('a copy', {}, options) } : { path }
     const onProgress = (progress: QueryVerification['progress']): void => {
       running.verification = { ...running.verification, progress }
