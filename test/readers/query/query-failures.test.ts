@@ -98,6 +98,27 @@ t.test('an entry that crashed the thread is parked, unless it turns out to be co
   }
 })
 
+t.test('many events that a crash has taken back are repeated in batches, not one at a time', async t => {
+  const { batchEventsMax, busyEventsPerSecond } = queryLimits
+  const stepping = [[[1, 2]], busyEventsPerSecond]
+  for (const [events, first] of [
+    [batchEventsMax, stepping],
+    [batchEventsMax + 1, [[], Number.POSITIVE_INFINITY]],
+  ]) {
+    const runner = idleRunner()
+    runner.report('progress', { partition: 1, index: 1, events, timeMs: null, isUncommitted: true })
+    for (const expected of [first, stepping]) {
+      runner.begin({ batch: { ...batch, isAlone: false } })
+      runner.thread.terminate()
+      await runner.clock.advance(backoffMsMin)
+      runner.load()
+      const [open] = runner.take('open')
+      t.same([open.suspects, open.busyEventsPerSecond], expected)
+      runner.open()
+    }
+  }
+})
+
 t.test('an operator can skip a backoff, but can park only an entry that has failed', async t => {
   for (const [by, partition, action, sent] of [
     ['handler', 1, 'park', ['park']],

@@ -33,6 +33,8 @@ export interface QueryProgress {
   committedPositions(): ReadonlyMap<number, number>
   /** Whether answers may have shown more than the file has. */
   isAheadOfFile(): boolean
+  /** The number of handled events that a crash would take back, or has taken back if no runner has opened since. */
+  uncommittedEvents(): number
   /** Records that the runner has committed all that it has reported. */
   commit(): void
   /** Whether the query has yet to repeat batches that answers may have shown before a crash. */
@@ -87,10 +89,16 @@ export function createQueryProgress({
   const lastSeenMs = new Map<number, number>()
   /** For each partition with uncommitted progress, its position before that. */
   const committed = new Map<number, number>()
+  let uncommittedEvents = 0
   /** The uncommitted checkpoints of an earlier runner, until this one has reached them. */
   const lost = new Map<number, number>()
   let hasCaughtUp = false
   const checkpointOf = (partition: number): number => checkpoints.get(partition) ?? 0
+
+  function commit(): void {
+    committed.clear()
+    uncommittedEvents = 0
+  }
 
   /** The result is remembered, so that a position does not fall back when the next match arrives. */
   function indexOf(partition: number): number {
@@ -134,7 +142,8 @@ export function createQueryProgress({
     indexOf,
     committedPositions: () => new Map([...currentPositions(), ...committed]),
     isAheadOfFile: () => committed.size + lost.size > 0,
-    commit: () => committed.clear(),
+    uncommittedEvents: () => uncommittedEvents,
+    commit,
     isRepeating: () => lost.size > 0,
     forgetLost: () => lost.clear(),
     get checkpoints() {
@@ -152,18 +161,21 @@ export function createQueryProgress({
     open(found) {
       for (const partition of committed.keys())
         lost.set(partition, Math.max(checkpointOf(partition), lost.get(partition) ?? 0))
-      committed.clear()
+      commit()
       checkpoints = new Map(found)
       for (const [partition, index] of lost) if (checkpointOf(partition) >= index) lost.delete(partition)
       positions = new Map(found)
       hasCaughtUp = false
     },
-    move({ partition, index, timeMs, isUncommitted }) {
+    move({ partition, index, timeMs, events, isUncommitted }) {
       invariant(
         index >= checkpointOf(partition),
         'G4: a checkpoint never moves back while its read model is open',
       )
-      if (isUncommitted === true) committed.getOrInsert(partition, positions.get(partition) ?? 0)
+      if (isUncommitted === true) {
+        committed.getOrInsert(partition, positions.get(partition) ?? 0)
+        uncommittedEvents += events
+      }
       if (index >= (lost.get(partition) ?? 0)) lost.delete(partition)
       checkpoints.set(partition, index)
       positions.set(partition, Math.max(index, positions.get(partition) ?? 0))
