@@ -8,8 +8,7 @@ import { reachSocket } from '../api/http/control-socket.ts'
 import { GlynError } from '../core/errors.ts'
 import { systemClock } from '../platform/system-clock.ts'
 import { type Phase, PoolTimeout } from './connection-failures.ts'
-import type { RequestInPool } from './exchange.ts'
-import { exchangeThrough } from './exchange.ts'
+import { exchangeThrough, type RequestInPool } from './exchange.ts'
 import { connectMsMax, type OpenPool } from './http-calls.ts'
 
 /** Returns a function that awaits one step of a phase, and destroys the stream if that takes too long. */

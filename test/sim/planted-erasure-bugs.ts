@@ -63,8 +63,8 @@ export const erasureBugs: readonly PlantedBug[] = [
     'deletion-before-fsync',
     'events are deleted while a power failure can still take their amounts from a read model',
     'src/features/retention/member-reports.ts',
-    'await query.sync(queryMs)',
-    'void 0',
+    'query.sync(queryMs)',
+    'query.commit(queryMs)',
   ),
   bug(
     'budget-saves-nothing',
