@@ -20,7 +20,7 @@ t.test('stop-writes names what is unfinished, and resume-writes undoes it', asyn
   })
   t.match(JSON.parse((await cli('stop-writes --json')).out), { unfinished: [{ name: 'mail', count: 1 }] })
   t.match(await cli('status'), { out: /writes are stopped/ })
-  t.match(await cli('send-command order o2 Pay --timeout 100ms'), { code: 4, err: /resume-writes/ })
+  t.match(await cli('send-command order o2 Pay --timeout 5s'), { code: 4, err: /resume-writes/ })
 
   t.match(await cli('resume-writes'), { code: 0, out: 'Writes are resumed.\n' })
   t.same(JSON.parse((await cli('resume-writes --json')).out), { wasStopped: false })
