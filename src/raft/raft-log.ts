@@ -264,7 +264,7 @@ export class RaftLog {
     let end = from
     while (end <= to) {
       bytes += entryBytes(this.#inMemory(end))
-      if (bytes > bytesMax && end > from) break
+      if (bytes > bytesMax && end > from && isKnownHash(this.#inMemory(end - 1).hash)) break
       end += 1
     }
     return this.#slice(from, end - 1)

@@ -4,7 +4,7 @@ import t from 'tap'
 import type { Entry } from '../../src/raft/entry.ts'
 import { RaftLog } from '../../src/raft/raft-log.ts'
 import { collectGarbage } from '../support/collect-garbage.ts'
-import { hashEntry } from './replica-disk.ts'
+import { hashEntry, removeCommands } from './replica-disk.ts'
 
 t.test('entries that are durable and committed do not stay in memory, however large', async t => {
   const reader = { entries: () => [], term: () => undefined, hash: () => undefined }
@@ -58,4 +58,19 @@ t.test('a busy log without other members keeps its last commit through the next 
   log.commitTo(log.lastIndex)
   write()
   t.same(log.entries(1, 30, 100_000), first)
+})
+
+t.test('entries from memory never end within a run of removed ones', async t => {
+  const reader = { entries: () => [], term: () => undefined, hash: () => undefined }
+  const open = () => new RaftLog({ reader, hashEntry, lastIndex: 0, commitIndex: 0, formerEnd: null })
+  const [leader, follower] = [open(), open()]
+  const entries = [1, 2, 3, 4].map(() =>
+    leader.append({ term: 1, kind: 'command', payload: Uint8Array.of(1) }),
+  )
+  removeCommands(
+    { hardState: { term: 1, vote: null, commit: 4 }, entries },
+    { from: 1, to: 3, forgetsAll: false },
+  )
+  follower.take(entries)
+  t.same(follower.entries(1, 4, 1), entries.slice(0, 3))
 })
