@@ -209,6 +209,8 @@ t.test('every id opens, and a long one fits on a phone', async t => {
   const page = await open(t, 'aggregates')
   for (const id of ['.', '..', ' a']) {
     await client.execute('note', id, { type: 'Write', data: { text: `(${id})` } })
+    // The only type becomes the default when it arrives, which must not happen while the field is being filled.
+    await page.locator('#types option').first().waitFor({ state: 'attached' })
     await page.getByRole('combobox', { name: 'Type' }).fill('note')
     await page.getByLabel('Id', { exact: true }).fill(id)
     await button(page, 'Find').click()

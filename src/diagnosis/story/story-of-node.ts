@@ -61,11 +61,15 @@ export function createStoryApi(needs: StoryNeeds): Pick<NodeApi, 'story' | 'find
   const reads = createLeaderReads({ ...needs, host: () => needs.host })
 
   /** Finds the first locally stored aggregates of a type by id prefix. */
-  const findByPrefix = (type: string, text: string): readonly AggregateKey[] =>
-    needs.store
-      .aggregates({ type, after: { type, id: text }, limit: prefixMatchesMax })
+  function findByPrefix(type: string, text: string): readonly AggregateKey[] {
+    // The store's own commit indexes lag behind the last commit.
+    const heads = needs.feed.heads()
+    const commitIndexOf = (partition: number): number => heads.get(partition) ?? 0
+    return needs.store
+      .aggregates({ type, after: { type, id: text }, limit: prefixMatchesMax, commitIndexOf })
       .filter(({ id }) => id.startsWith(text))
       .map(({ id }) => ({ type, id }))
+  }
 
   /** Creates sources that wait only once for each leaderless partition. */
   const sourcesUntil = (timeoutMs: number, signal: AbortSignal | undefined): StorySources =>
