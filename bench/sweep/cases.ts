@@ -235,7 +235,7 @@ export const cases: Readonly<Record<string, Case>> = {
   forgetSubject: { once, call: (api, { member }) => api.forget(member, patient), cli: ({ member }) => `forget ${member} --yes` },
   'forgetSubject, accepting unencrypted events': { once, call: (api, { member }) => api.forget(member, { acceptUnencrypted: true, ...patient }), cli: ({ member }) => `forget ${member} --accept-unencrypted --yes` },
   'getSubjectStatus, with one aggregate': { before: (api, { member }) => api.forget(member, patient), call: (api, { member }) => api.forgetStatus(member), cli: ({ member }) => `forget ${member} --status` },
-  'forgetSubject, with many aggregates': { grows, call: (api, { turn }) => api.forget(`regular-${turn}`, patient), cli: ({ turn }) => `forget regular-${turn} --yes` },
+  'forgetSubject, with many aggregates': { grows, call: (api, { turn }) => api.forget(`regular-${turn}`, patient), cli: ({ turn }) => `forget regular-${turn} --yes --timeout 10m` },
   getSubjectStatus: { grows, call: api => api.forgetStatus('regular-0'), cli: () => 'forget regular-0 --status' },
 
   'backup verify': { isOffline, grows, cli: () => 'backup verify library.backup' },
