@@ -21,7 +21,8 @@ export const regularPrefix = 'regular'
 /** What one run of a node reaches outside the cluster. */
 export interface Outside {
   charge(event, idempotencyKey: string): Promise<void>
-  review(review: string): Promise<void>
+  beginReview(review: string): void
+  review(): Promise<void>
   isLedgerBroken(): boolean
   /** A query is handling these events. */
   handling(query: string, events: readonly { readonly id: string }[]): void

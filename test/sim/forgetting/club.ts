@@ -48,9 +48,11 @@ const review = (outside: Outside) =>
     filter: { aggregateTypes: ['desk'] },
     timeoutMs: 8000,
     async handle({ aggregate: { id: review }, data: { accounts } }, { load }) {
+      // An attempt that has begun may still wait for its loads when another one records its result.
+      outside.beginReview(review)
       const names = []
       for (const id of accounts) names.push((await load('account', id)).state.cards[0].name)
-      await outside.review(review)
+      await outside.review()
       return [
         // The runtime records that this address is taken.
         send('account', `twin-${review}`, { type: 'SignedUp', data: { email: founderAddress, cards: [] } }),

@@ -73,8 +73,8 @@ async function tellStory(run: Run, { nodes, clients, engine = 'raft' }: Internal
         await take(dice.pick([0, 20, 200, 200, 2000]))
         if (!stage.isHealed && dice.chance(0.15)) throw new Error(`${event.data.name} could not be charged`)
       },
-      async review(review) {
-        model.reviewing(review)
+      beginReview: review => model.reviewing(review),
+      async review() {
         await take(dice.pick([0, 200, 2000]))
       },
       handling: guarantees.watchQueries(node),

@@ -12,8 +12,6 @@ export interface ReadModelOrigin {
   readonly rebuiltBy?: 'node' | 'operator' | undefined
   /** The wall time before which the node starts no further rebuild of its own. See `due-rebuilds.ts`. */
   readonly restsUntilMs?: number
-  /** Set while its questions wait, because it holds a person whom the cluster may have forgotten without this node. */
-  readonly isWithheld?: true | undefined
 }
 
 export interface QueryNotes {

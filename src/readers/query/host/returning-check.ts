@@ -13,7 +13,7 @@ const pollIntervalMs = 2000
 
 export interface ReturningCheckInit {
   readonly clock: Clock
-  /** Whether the node is a new member, or has withheld this read model before its restart. */
+  /** Whether the node has returned as a new member, at this start or at one that has not finished its checks. */
   isReturning(): boolean
   serving(): QuerySupervisor
   /** Whether the rebuild needs an operator. */
