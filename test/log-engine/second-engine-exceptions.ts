@@ -76,10 +76,11 @@ export const excludedTests: Readonly<Record<string, readonly (readonly [file: st
   'They need an erasure to overtake a short verification. Here it first waits for the key database.': [
     ['features/queries/verify', 'a rebuild, an erasure and a stop each end a verification'],
   ],
-  'They send a command right after a stall of 10 s, or count the stalls. Here a stall also costs the node its leaderships.': [
-    ['node/endless-loops', 'a react that always loops gets a backoff'],
-    ['node/endless-loops', 'a command that loops for every id gets a backoff'],
-  ],
+  'They send a command right after a stall of 10 s, or count the stalls. Here a stall also costs the node its leaderships.':
+    [
+      ['node/endless-loops', 'a react that always loops gets a backoff'],
+      ['node/endless-loops', 'a command that loops for every id gets a backoff'],
+    ],
   'They use `recover`.': [
     ['features/subscriptions/history-forks', 'a recovery stops the readers'],
     ['features/subscriptions/history-forks', 'entries that a survivor never saw committed'],

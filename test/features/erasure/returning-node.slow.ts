@@ -23,7 +23,7 @@ async function startScene(t, world, { fields = {}, beforeLeaving = async (_a, _b
     queries: [peopleQuery({ ...onlyPayments, ...fields, ...own })],
     partitions: 1,
   })
-  const startB = () => world.start('b', optionsWith({ before }), {}, ports)
+  const startB = (own = {}) => world.start('b', optionsWith({ before, ...own }), {}, ports)
   const a = await world.start('a', optionsWith({}))
   const b = await startB()
   for (const id of ['ann', 'bob']) await pay(a, id)
@@ -48,6 +48,20 @@ test('no kind of question gets her name, also after another restart', async (t, 
   await t.rejects(b.query('people', 'names', {}, brief), withheld)
   scene.isSlow = false
   t.same(await ask(b, 'names', { timeoutMs: 30_000 }), ['former', 'bob'])
+})
+
+test('a node that stops between joining and its check makes the check at its next start', async (t, world) => {
+  const scene = await startScene(t, world)
+  t.match(await scene.a.forget('ann'), { complete: true })
+  scene.isSlow = true
+  await scene.startB({
+    init() {
+      throw new Error('it does not open')
+    },
+  })
+  await world.advance(5000)
+  await world.stop('b')
+  await t.rejects((await scene.startB()).query('people', 'names', {}, brief), withheld)
 })
 
 test('another copy answers for a placed query', async (t, world) => {
