@@ -558,18 +558,17 @@ t.test('the printed command ends the backoff of a consumer', async t => {
   const node = await start('data', { partitions: 1, aggregates })
   await node.consumers.create('ship', { filter, maxAttempts: 1000 })
   await node.execute('order', 'o1', { type: 'Placed', data: {} })
-  let isBroken = true
   const stop = new AbortController()
-  const handle = () => (isBroken ? fail('no carrier')() : undefined)
-  const consuming = node.consume('ship', handle, { signal: stop.signal })
+  const consuming = node.consume('ship', fail('no carrier'), { signal: stop.signal })
   await advance(60_000)
-  t.match((await node.story('order/o1')).waits, [{ state: 'failing' }])
-  isBroken = false
-  t.strictSame(await runRemedy(cli), ['consumers retry ship order/o1/1', '1 queued for redelivery\n'])
-  await advance(50)
-  t.strictSame((await node.story('order/o1')).waits, [])
+  // A running call would let virtual time pass while the CLI waits for its socket.
   stop.abort()
   await consuming
+  t.match((await node.story('order/o1')).waits, [{ state: 'failing' }])
+  const pull = async () => (await node.consumers.pull('ship', { waitMs: 50 })).events.length
+  t.equal(await pull(), 0)
+  t.strictSame(await runRemedy(cli), ['consumers retry ship order/o1/1', '1 queued for redelivery\n'])
+  t.equal(await pull(), 1)
 })
 
 t.test('a stopped handler needs no dashboard', async t => {
