@@ -33,8 +33,10 @@ export class ReturningCheck {
   #state: 'unchecked' | 'withheld' | 'done' = 'unchecked'
   /** The version that was checked last, or is being checked. */
   #checked: QuerySupervisor | undefined
-  /** A build that has begun after the return. What it holds was erased later, and `forget` waits for this node again. */
+  /** A build since the return. Unless it has resumed an older file, what it holds was erased later, and `forget` waits for this node again. */
   #fresh: QuerySupervisor | undefined
+  /** The keys that the first check has found. A resumed build may hold them too. */
+  #missed: ReadonlySet<string> | undefined
   #isClosed = false
 
   constructor(init: ReturningCheckInit) {
@@ -81,8 +83,10 @@ export class ReturningCheck {
   async #check(version: QuerySupervisor): Promise<void> {
     try {
       const keys = await erasedKeysIn(version, askTimeoutMs)
+      this.#missed ??= new Set(keys)
       // With `hasNext`, its thread has failed to replace the old file.
-      const isClean = keys.length === 0 || (version === this.#fresh && !version.reports.hasNext)
+      const isReplaced = version === this.#fresh && !version.reports.hasNext
+      const isClean = keys.length === 0 || (isReplaced && this.#missed.isDisjointFrom(new Set(keys)))
       this.#decide(isClean ? 'done' : 'withheld')
       // If every member waited for an operator, restarts would take the query out of service for nothing.
       if (!isClean && this.#init.isBlocked() && (await this.#init.isServedElsewhere(keys)))
