@@ -2,10 +2,10 @@
 import type { MemberMethod } from '../../cluster/member-calls.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import type { Clock } from '../../core/clock.ts'
-import { isGlynError } from '../../core/errors.ts'
+import { GlynError, isGlynError } from '../../core/errors.ts'
 import type { WhyKept } from '../../store/derived-subjects.ts'
 import type { KeyStore, SubjectKey } from '../../store/key-store.ts'
-import { pause } from '../../time/waiting.ts'
+import { pause, withHardDeadline } from '../../time/waiting.ts'
 import {
   isDerivedKey,
   isLink,
@@ -14,13 +14,14 @@ import {
 } from './derived-subjects.ts'
 import type { Deadline } from './early-keys.ts'
 import type { KeyExchange } from './key-exchange.ts'
-import { pageMax } from './key-pages.ts'
 import { type MemberMethodNeeds, serveToMembers } from './member-methods.ts'
 
 const pollIntervalMs = 250
 /** The members get this long even if the keys have used up the caller's time. It fits into the grace period of clients. */
 const askMsMin = 400
 const askMsMax = 5000
+/** A member loads the holders of these subjects at once, and serves nothing else meanwhile. */
+const subjectsPerCall = 100
 /** A report names at most this many pieces of unfinished work. */
 const reasonsMax = 20
 
@@ -87,8 +88,9 @@ export function createDerivedErasure(init: DerivedErasureInit): DerivedErasure {
   ): Promise<ReadonlyMap<string, string>> {
     const kept = new Map<string, string>()
     const distinct = [...new Set(subjects)]
-    for (let at = 0; at < distinct.length; at += pageMax) {
-      const page = distinct.slice(at, at + pageMax)
+    for (let at = 0; at < distinct.length; at += subjectsPerCall) {
+      deadline.signal?.throwIfAborted()
+      const page = distinct.slice(at, at + subjectsPerCall)
       for (const { subject, why } of (await askAll(retire, page, deadline)).flat()) kept.set(subject, why)
       const unneeded = page.filter(subject => !kept.has(subject))
       if (unneeded.length > 0) await askAll(destroy, unneeded, deadline)
@@ -96,17 +98,19 @@ export function createDerivedErasure(init: DerivedErasureInit): DerivedErasure {
     return kept
   }
 
-  async function eraseOnce(reference: string, deadline: Deadline): Promise<readonly string[]> {
-    try {
-      const kept = await erase((await askAll(listLinked, reference, deadline)).flat(), deadline)
-      const reasons = [...new Set(kept.values())]
-      const more = reasons.length > reasonsMax ? [`and ${reasons.length - reasonsMax} more`] : []
-      return [...reasons.slice(0, reasonsMax), ...more]
-    } catch (error) {
-      deadline.signal?.throwIfAborted()
-      if (!isGlynError(error)) throw error
-      return [`the results of activities and workflows could not be checked: ${error.message}`]
+  /** The deadline covers all calls, also those to this node. The tombstone writer finishes what is abandoned here. */
+  async function eraseOnce(
+    reference: string,
+    { timeoutMs, signal: outer }: Deadline,
+  ): Promise<readonly string[]> {
+    const work = async (signal: AbortSignal) => {
+      const deadline = { timeoutMs: Math.min(askMsMax, timeoutMs), signal }
+      return await erase((await askAll(listLinked, reference, deadline)).flat(), deadline)
     }
+    const late = () => new GlynError('TIMEOUT', 'the time has run out. Check again with --status')
+    const reasons = [...new Set((await withHardDeadline(clock, timeoutMs, work, { late, outer })).values())]
+    const more = reasons.length > reasonsMax ? [`and ${reasons.length - reasonsMax} more`] : []
+    return [...reasons.slice(0, reasonsMax), ...more]
   }
 
   return {
@@ -118,9 +122,17 @@ export function createDerivedErasure(init: DerivedErasureInit): DerivedErasure {
     async eraseDerived(reference, { timeoutMs, signal, waits }) {
       if (init.level() < levelForDerivedSubjects) return []
       const deadline = clock.now() + timeoutMs
-      for (;;) {
-        const askMs = Math.min(askMsMax, Math.max(askMsMin, Math.ceil(deadline - clock.now())))
-        const reasons = await eraseOnce(reference, { timeoutMs: askMs, signal })
+      for (let reasons: readonly string[] = []; ;) {
+        const askMs = Math.max(askMsMin, Math.ceil(deadline - clock.now()))
+        try {
+          reasons = await eraseOnce(reference, { timeoutMs: askMs, signal })
+        } catch (error) {
+          signal?.throwIfAborted()
+          if (!isGlynError(error)) throw error
+          // The last poll gets little time, and the result of an earlier one says more than its timeout.
+          if (reasons.length === 0 || error.code !== 'TIMEOUT')
+            reasons = [`the results of activities and workflows could not be checked: ${error.message}`]
+        }
         if (reasons.length === 0 || !waits || clock.now() + pollIntervalMs + askMsMin >= deadline)
           return reasons
         await pause(clock, pollIntervalMs, signal)

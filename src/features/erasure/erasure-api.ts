@@ -71,9 +71,10 @@ export function createErasureApi(
   const { clock, erasure, claimsSubject } = needs
   const notReached = createRemainingCopies({
     ...needs,
-    async here(reference) {
+    async here(reference, timeoutMs) {
       const keys = needs.keys.keysOf(reference).filter(key => !isLink(key))
       const lines = await listLocalRemainingCopies({
+        timeoutMs,
         aggregates: keys.map(({ aggregate }) => aggregate),
         early: keys.filter(isEarly).map(({ aggregate }) => aggregate),
         ended: aggregates => findEndedAggregates(needs, needs.store, aggregates),
@@ -159,16 +160,18 @@ export function createErasureApi(
     const withCopies = async (): Promise<SubjectReport> => {
       // The key copy is checked afterwards, so that it covers the derived subjects.
       const waiting = { timeoutMs: deadline - clock.now(), signal, waits: until === 'clean' }
-      const unfinishedWork = keys.members.some(({ state }) => state === 'forgotten')
-        ? await erasure.eraseDerived(keys.reference, waiting)
-        : []
+      const isForgotten = keys.members.some(({ state }) => state === 'forgotten')
+      const [unfinishedWork, copies] = await Promise.all([
+        isForgotten ? erasure.eraseDerived(keys.reference, waiting) : [],
+        notReached(keys.reference, waiting.timeoutMs),
+      ])
       const report = {
         ...keys,
         // The caller may be that work itself.
         complete: keys.complete && (until === 'due' || unfinishedWork.length === 0),
         ...(unfinishedWork.length > 0 && { unfinishedWork }),
         readModels: [],
-        notReached: await notReached(keys.reference),
+        notReached: copies,
       }
       return await needs.addKeyCopy(report, { timeoutMs: deadline - clock.now(), signal })
     }

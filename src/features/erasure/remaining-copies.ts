@@ -11,7 +11,8 @@ import type { MemberCalls } from '../../cluster/member-calls.ts'
 import { aggregateName } from '../../core/aggregate/aggregate-name.ts'
 import type { AggregateKey } from '../../core/aggregate/command.ts'
 import { forgottenEventType, removedEventType } from '../../core/aggregate/system-types.ts'
-import { isGlynError, messageOf } from '../../core/errors.ts'
+import type { Clock } from '../../core/clock.ts'
+import { GlynError, isGlynError, messageOf } from '../../core/errors.ts'
 import type { EventFilter } from '../../core/events/event-filter.ts'
 import { quoted } from '../../machine/shell-syntax.ts'
 import { instanceType } from '../../readers/process/process-aggregate.ts'
@@ -22,15 +23,19 @@ import { readsType } from '../../readers/reader.ts'
 import type { QueryReader, ReaderView } from '../../readers/reader-view.ts'
 import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import type { LocalStore } from '../../store/store.ts'
+import { withHardDeadline } from '../../time/waiting.ts'
 
+/** The members get this long even if the keys have used up the caller's time. It fits into the grace period of clients. */
+const askMsMin = 400
 /** A member that does not answer within this time is reported as unknown. */
-const askTimeoutMs = 5000
+const askMsMax = 5000
 /** A query gets less time than its member, so that a stuck query is named instead of the member. */
-const queryTimeoutMs = askTimeoutMs / 2
+const queriesShare = 0.5
 /** Only the names and filters of consumers are needed, so leaders that are slow to report their progress are not waited for. */
-const consumersTimeoutMs = 1000
+const consumersShare = 0.2
 
 interface Sources {
+  readonly timeoutMs: number
   /** The aggregates for which the subject has keys. */
   readonly aggregates: readonly AggregateKey[]
   /** Those of them that may have events without `rest`, which no rebuild erases. */
@@ -82,6 +87,7 @@ export async function findEndedAggregates(
 
 /** Returns one line per remaining copy on this node. The list is empty if nothing was encrypted for the subject. */
 export async function listLocalRemainingCopies({
+  timeoutMs,
   aggregates,
   early,
   ended,
@@ -103,7 +109,10 @@ export async function listLocalRemainingCopies({
     .filter(query =>
       versionsReading(query, early).some(one => one.form === 'definition' && receivesForgotten(one)),
     )
-    .map(async query => ({ name: query.name, kept: await describeKept(query, early) }))
+    .map(async query => ({
+      name: query.name,
+      kept: await describeKept(query, early, Math.ceil(timeoutMs * queriesShare)),
+    }))
   for (const { name, kept } of await Promise.all(found)) {
     lines.push(...kept)
     if (kept.length === 0) notified.push(name)
@@ -138,7 +147,8 @@ export async function listLocalRemainingCopies({
         `${describeKind(reaction)} ${name}: data that it sent to other systems${receivesForgotten({ filter }) ? '' : `; it is not notified, because its filter excludes ${forgottenEventType}`}`,
       )
   }
-  for (const { name, filter } of await readers.reportedConsumers({ timeoutMs: consumersTimeoutMs }))
+  const consumers = await readers.reportedConsumers({ timeoutMs: Math.ceil(timeoutMs * consumersShare) })
+  for (const { name, filter } of consumers)
     if (reads(filter))
       lines.push(
         `consumer ${name}: data that its workers keep${receivesForgotten({ filter }) ? '' : `; they are not notified, because its filter excludes ${forgottenEventType}`}`,
@@ -163,13 +173,14 @@ const versionsReading = (
 async function describeKept(
   query: QueryReader,
   aggregates: readonly AggregateKey[],
+  timeoutMs: number,
 ): Promise<readonly string[]> {
   const { name, status } = query
   if (isQueryStalled(status))
     return [`the read model of query ${name} keeps its data until the query continues: it is ${status.state}`]
   let parked: readonly AggregateKey[]
   try {
-    parked = await query.parkedAggregates({ among: aggregates, timeoutMs: queryTimeoutMs })
+    parked = await query.parkedAggregates({ among: aggregates, timeoutMs })
   } catch (error) {
     if (!isGlynError(error)) throw error
     return [
@@ -188,21 +199,27 @@ export function createRemainingCopies(needs: {
   readonly state: () => ClusterState
   readonly memberContacts: Pick<MemberContacts, 'isThere'>
   /** Lists the local copies, given the subject's reference. */
-  readonly here: (reference: string) => Promise<string[]>
-}): (reference: string) => Promise<readonly NotReached[]> {
+  readonly here: (reference: string, timeoutMs: number) => Promise<string[]>
+  readonly clock: Clock
+}): (reference: string, leftMs: number) => Promise<readonly NotReached[]> {
   const { state, memberContacts } = needs
   const listCopies = needs.members.method(
     'subject.not-reached',
     'open-in-outage',
-    ({ reference }: { readonly reference: string }) => needs.here(reference),
+    // Release 0.13.0 sends no timeout.
+    ({ reference, timeoutMs = askMsMax }: { readonly reference: string; readonly timeoutMs?: number }) =>
+      withHardDeadline(needs.clock, timeoutMs, () => needs.here(reference, timeoutMs), {
+        late: () => new GlynError('TIMEOUT', 'the time has run out. Check again with --status'),
+      }),
   )
 
-  return async reference => {
+  return async (reference, leftMs) => {
+    const timeoutMs = Math.min(askMsMax, Math.max(askMsMin, Math.ceil(leftMs)))
     const answers = members(state())
       .filter(({ peerId }) => memberContacts.isThere(peerId))
       .map(async ({ peerId, name }) => {
         const lines = await listCopies
-          .on(peerId, { reference }, { timeoutMs: askTimeoutMs })
+          .on(peerId, { reference, timeoutMs }, { timeoutMs })
           .catch((error: unknown) => [
             `the data that its queries, handlers and process managers keep is not known: ${messageOf(error)}`,
           ])

@@ -6,6 +6,7 @@ import { viewOver } from '../../support/reader-stubs.ts'
 
 const copiesWith = (sources: Parameters<typeof viewOver>[0]): Promise<string[]> =>
   listLocalRemainingCopies({
+    timeoutMs: 5000,
     aggregates: [{ type: 'customer', id: '1' }],
     early: [{ type: 'customer', id: '1' }],
     ended: async () => [],

@@ -1,5 +1,6 @@
 // Personal data in runs: it is never stored as plain text, a running run keeps it, and an ended one loses it.
 import t from 'tap'
+import { graceMs } from '../../../src/api/timeouts.ts'
 import { defineAggregate, PermanentError } from '../../../src/index.ts'
 import { onVirtualTime } from '../../support/virtual-cluster.ts'
 import { aggregates, callsOf, customer, finished, order, startShop, workflow } from './shop.ts'
@@ -124,7 +125,10 @@ t.test('only the erasure of its own subject cancels a run, and verifyErasure cov
       await flow.waitFor('Complain', { timeout: '1d' })
       await flow.sleep('review', '30d')
     },
-    { cancelOn: ['glyn.Forgotten'] },
+    {
+      filter: { aggregates: [customer], eventTypes: ['Register', 'Complain'] },
+      cancelOn: ['glyn.Forgotten'],
+    },
   )
   const { cluster, node, endOf, stateOf } = await startShop(t, process, { nodes: 3 })
   await register(node, 'family', { person: 'ann' })
@@ -167,3 +171,29 @@ t.test("after an operator's end, the key stays until the run's commands have out
   t.match(await node.forget('ann'), { complete: true })
   t.match(await node.loadEvents('order', 'o1'), [{ data: { letters: 7 } }])
 })
+
+t.test('forget and its status answer in time, although a run cannot be read', t =>
+  onVirtualTime(t, async world => {
+    const process = onCustomers(async ({ data }, flow) => {
+      await flow.step('greet', () => data.name)
+      await flow.sleep('review', '1d')
+    })
+    const options = { aggregates, partitions: 1, processes: [process] }
+    const node = await world.start('a', options)
+    for (const name of ['b', 'c']) await world.start(name, options)
+    await world.untilVoters(node, 3)
+    await register(node, 'o1')
+    await world.advance(3000)
+    for (const name of ['b', 'c']) world.kill(name)
+    await world.advance(5000)
+    for (const call of ['forget', 'forgetStatus']) {
+      const startMs = world.clock.now()
+      t.match(await node[call]('o1', { timeoutMs: 2000 }), {
+        complete: false,
+        unfinishedWork: [/could not be checked/],
+      })
+      const tookMs = world.clock.now() - startMs
+      t.ok(tookMs < 2000 + graceMs, `${call} took ${tookMs} ms`)
+    }
+  }),
+)
