@@ -1,8 +1,9 @@
 // The time that a test cluster skips passes for rate limits, timeouts, sleeps and, on request, all retries.
 import t, { type Test } from 'tap'
-import { after, defineHandler, defineProcess } from '../../src/index.ts'
+import { after, defineAggregate, defineHandler, defineProcess, defineWorkflow } from '../../src/index.ts'
 import { createTestCluster } from '../../src/testing/index.ts'
 import { charge, ids, order, pay, payAll, record, recordUnknown, seenBy } from '../readers/activity/orders.ts'
+import { captureFieldWarnings } from '../support/field-warnings.ts'
 
 async function startWith(t: Test, handler, options = {}) {
   const cluster = await createTestCluster({
@@ -131,4 +132,46 @@ t.test('a killed node starts no further call when its running one ends', async t
   cluster.kill('a')
   await cluster.advance('1m')
   t.same(calls, ['o0'])
+})
+
+t.test('advance warns once of a command that keeps failing', async t => {
+  const warnings = captureFieldWarnings(t, 'GLYN_FAILING')
+  const fine = defineAggregate({
+    type: 'fine',
+    emptyState: {},
+    handle: () => JSON.parse('not a fine'),
+    apply: state => state,
+  })
+  const dunning = defineWorkflow({
+    name: 'dunning',
+    filter: { aggregates: [order] },
+    startOn: 'Pay',
+    async run(_event, flow) {
+      await flow.sleep('grace', '1d')
+      await flow.send(fine, flow.id, { type: 'Charge', data: {} })
+    },
+  })
+  await using cluster = await createTestCluster({ aggregates: [order, fine], processes: [dunning] })
+  await pay(cluster.nodes[0], 'o-1')
+  await cluster.advance('23h')
+  t.strictSame(warnings, [])
+  await cluster.advance('2h')
+  await cluster.advance('1m')
+  t.match(warnings, [/^workflow dunning has a failing run: o-1: "Charge fine\/o-1" has failed .*not a fine/])
+})
+
+t.test('advance warns of a handler that is failing, and not of one that has recovered', async t => {
+  const warnings = captureFieldWarnings(t, 'GLYN_FAILING')
+  let failuresLeft = 2
+  const handle = (): void => {
+    if (failuresLeft-- > 0) throw new Error('no route to the mail server')
+  }
+  const cluster = await startWith(t, ordered({ handle }))
+  await pay(cluster.nodes[0], 'o-1')
+  await cluster.advance('1m')
+  t.strictSame(warnings, [])
+  failuresLeft = 1000
+  await pay(cluster.nodes[0], 'o-2')
+  await cluster.advance('2s')
+  t.match(warnings, [/^handler mail is retrying: no route to the mail server/])
 })

@@ -18,6 +18,7 @@ import { pause, withHardDeadline } from '../../time/waiting.ts'
 import { dueActivation } from './activation.ts'
 import { checkFakedSteps, checkOptions, invalid } from './check-options.ts'
 import { type ConsumerActivity, createConsumerActivity } from './consumer-activity.ts'
+import { createFailureWarnings } from './failure-warnings.ts'
 import { createIdleTime, patienceMs, positionOf } from './idle-time.ts'
 import { type Application, loadApplication, toHostedQuery } from './load-application.ts'
 import { createNodeHandle } from './node-handle.ts'
@@ -54,6 +55,7 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Tes
   const { clock, driver } = world
   const userCalls = createUserCalls(driver, ioTimeoutMs)
   const testUsers = createTestUsers(driver)
+  const warnOfFailures = createFailureWarnings(world)
   const runs = new Map<TestNodeName, Run>()
   /** The definitions of the nodes that were restarted with a release. */
   const applications = new Map<TestNodeName, Application>()
@@ -411,10 +413,12 @@ export async function startTestCluster(options: TestClusterOptions): Promise<Tes
       } finally {
         isAdvancing = false
       }
+      warnOfFailures()
     },
     async settle() {
       checkOpen()
       await userCalls.wait(settle())
+      warnOfFailures()
     },
     async verifyQueries() {
       await cluster.settle()
