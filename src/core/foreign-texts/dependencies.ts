@@ -12,6 +12,8 @@ const texts = {
   // SQLite and better-sqlite3
   missingFolder: [/^Cannot open database because the directory does not exist$/, 'TypeError'],
   severalStatements: [/^The supplied SQL string contains more than one statement$/, 'RangeError'],
+  unbindableValue: [/^SQLite3 can only bind/, 'TypeError'],
+  wrongParameters: [/^(?:Too (?:few|many) parameter values|Missing named parameter)/, 'RangeError'],
   missingName: [/^no such /, 'SQLITE_ERROR'],
   missingTable: [/^no such table: (\w+)$/, 'SQLITE_ERROR'],
   abandonedPage: [/^Page \d+:? (?:is )?never used$/],

@@ -249,10 +249,15 @@ t.test("the stack of an SQL error begins in the query's code", async t => {
     () => db.prepare('select * from nowhere'),
     () => db.prepare('insert into once values (1)').run(),
     () => db.exec('selec 1; select 2'),
+    () => db.prepare('insert into once values (?)').run(false),
+    () => db.prepare('insert into once values (?)').run(),
+    () => db.prepare('insert into once values (?)').run(2, 3),
+    () => db.prepare('insert into once values (@n)').run({}),
   ]) {
     const error = await (async () => fail())().catch(error => error)
     t.match(error.stack.split('\n')[1], /share-connection\.test\.ts/)
   }
+  t.throws(() => db.prepare('select ?').get(true), { message: /Convert a boolean to 0 or 1/ })
 })
 
 t.test('a script may set a pragma in an answer that has awaited', async t => {

@@ -1,5 +1,6 @@
 // What `db.prepare` returns to a query. Statements with the same text share one compilation, but behave independently.
 import Sqlite, { type Database, type Statement } from 'better-sqlite3'
+import { hasDependencyText } from '../../../../core/foreign-texts/dependencies.ts'
 
 export type Method = 'run' | 'get' | 'all' | 'iterate'
 type Shape = 'pluck' | 'raw' | 'expand' | null
@@ -21,7 +22,11 @@ export interface StatementOwner {
 
 /** Starts the stack of SQLite's error at the caller of `method`. A stack has ten frames, and ours would displace the query's. */
 export function atCaller(error: unknown, method: (...values: never[]) => unknown): unknown {
-  if (error instanceof Sqlite.SqliteError) Error.captureStackTrace(error, method)
+  if (!(error instanceof Error)) return error
+  const hasWrongType = hasDependencyText(error, 'unbindableValue')
+  if (hasWrongType) error.message += '. Convert a boolean to 0 or 1, and a Date or an object to a string'
+  if (hasWrongType || hasDependencyText(error, 'wrongParameters') || error instanceof Sqlite.SqliteError)
+    Error.captureStackTrace(error, method)
   return error
 }
 
