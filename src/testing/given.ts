@@ -299,6 +299,8 @@ function createWhen<Definition extends AnyAggregate>(
           'given(…).when(…) is not a promise, so do not await it; assert the outcome with .then(events)',
         )
       }
+      if (typeof expected !== 'object' || expected === null)
+        throw new TypeError('then() needs an event, a list of events or a rejection; for no events, pass []')
       const options = { what: `the outcome of ${command.type}`, from: when.then }
       if (isRejection(expected)) compare(shown(result), rejectionOf(expected), options)
       else

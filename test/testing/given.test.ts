@@ -124,6 +124,7 @@ t.test('what is not so is said, with the difference', async t => {
   }
   // The compiler refuses `await` here, and so does JavaScript.
   await t.rejects(Promise.resolve(when as unknown), { name: 'TypeError', message: /is not a promise/ })
+  t.throws(() => when.then(), { name: 'TypeError', message: /for no events, pass \[\]/ })
 })
 
 const counter = defineAggregate({

@@ -147,6 +147,8 @@ t.test('a test that could find nothing fails, and forgets nobody', async t => {
   for (const subject of ['g9', 'g1'])
     await t.rejects(cluster.verifyErasure(subject), { message: /has no personal string to search for/ })
   t.match(await node.findSubject('g1'), { isForgotten: false })
+  await node.forget('g1')
+  await t.rejects(cluster.verifyErasure('g1'), { message: /is forgotten already/ })
   cluster.kill('a')
   await t.rejects(cluster.verifyErasure('g1'), { code: 'UNAVAILABLE', message: /node a is down/ })
 })

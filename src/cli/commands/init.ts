@@ -116,7 +116,10 @@ async function writeBank(cwd: string, config: string, isNew: boolean, warn: Warn
   await copyTemplate(config, files)
   await setOnePartition(config)
   if (isNew) paths.push(...(await writeProjectFiles(dirname(config), warn)))
-  paths.push(...(await extendIgnored(dirname(config), isNew ? ['node_modules/', '/data/'] : [])))
+  // An existing project may keep its own files in `data`, and may commit its dependencies on purpose.
+  const isFirst = (await filterExisting([join(config, '../.gitignore')])).length === 0
+  const ignored = [...(isNew || isFirst ? ['node_modules/'] : []), ...(isNew ? ['/data/'] : [])]
+  paths.push(...(await extendIgnored(dirname(config), ignored)))
   const manifest = join(config, 'package.json')
   if (!(await isModule(config)) && (await writeNewFile(manifest, moduleMark))) paths.push(manifest)
   const tsconfig = join(config, '../tsconfig.json')

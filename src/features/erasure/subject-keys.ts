@@ -153,5 +153,5 @@ export function createSubjectKeys(init: {
 const forgotten = ({ type, id }: AggregateKey): GlynError =>
   new GlynError(
     'SUBJECT_FORGOTTEN',
-    `${type} ${id}: the subject of its events was forgotten, so no more events can be stored for it. Use a new subject name`,
+    `${type} ${id}: the subject of its events was forgotten, so no more events can be stored for it. Give a returning person a new subject, and none to an event without personal data`,
   )

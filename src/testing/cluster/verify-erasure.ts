@@ -38,6 +38,8 @@ export async function verifyErasure(
   const fail = (text: string, lines: readonly string[] = []): AssertionError =>
     new AssertionError({ message: [`the subject ${JSON.stringify(subject)} ${text}`, ...lines].join('\n  ') })
   await settle()
+  if ((await first.node.findSubject(subject)).isForgotten)
+    throw fail('is forgotten already, so its data is unknown. Call verifyErasure instead of forget')
   const { values, innocent } = await collectStrings(first, subject)
   if (values.length === 0)
     throw fail(
@@ -65,7 +67,6 @@ export async function verifyErasure(
     ...(report.unencrypted ?? []).map(({ text }) => text),
     ...report.members.flatMap(({ name, error }) => (error === null ? [] : `node ${name}: ${error}`)),
     ...report.readModels.map(({ node, query, text }) => `query ${query} on node ${node}: ${text}`),
-    ...(report.unfinishedWork ?? []),
   ]
   if (!report.complete) throw fail('is not completely forgotten:', pending)
   if (settled.status === 'rejected') throw settled.reason

@@ -73,7 +73,7 @@ t.test('an existing project gets advice for what it lacks, instead of files', as
     out,
     'npm pkg set scripts.dev="glyn-node dev" scripts.check="tsc"\n  npm install --save-dev @types/node\n',
   )
-  t.same([read('.gitignore'), err], [secrets, ''])
+  t.same([read('.gitignore'), err], [`node_modules/\n${secrets}`, ''])
   t.notMatch(read('AGENTS.md'), 'npm run check')
   t.match(JSON.parse((await initWith(t, { 'package.json': '{' }, '--json')).out), {
     warnings: [/not valid JSON/],
