@@ -75,3 +75,39 @@ t.test('a deletion does not load parked events', async t => {
     ],
   })
 })
+
+t.test('a deletion succeeds while a query commits late, and only after the commit of its rows', async t => {
+  const query = `
+import { defineQuery } from 'glyn-node'
+export default defineQuery({
+  name: 'tills', filter: { aggregateTypes: ['till'], eventTypes: ['Paid'] },
+  init: db => db.exec('create table if not exists paid (till text)'),
+  handle: (id, _events, { db }) => void db.prepare('insert into paid values (?)').run(id),
+  answer: { count: db => db.prepare('select count(distinct till) from paid').pluck().get() },
+})`
+  const { node, folder } = await startQueryNode(t, { 'tills.ts': query }, { partitions: 1 })
+  const pay = (id: string) => node.execute('till', id, { type: 'Pay', data: {} })
+  await node.query('tills', 'count')
+  const [path = ''] = globSync(join(folder, 'data', '**', 'tills.db'))
+  const file = new Database(path, { readonly: true })
+  t.teardown(() => file.close())
+  const isStored = (id: string) => file.prepare('select 1 from paid where till = ?').get(id) !== undefined
+
+  let isLoading = true
+  const load = Array.from({ length: 32 }, async (_, lane) => {
+    while (isLoading) await pay(`busy-${lane}`)
+  })
+  try {
+    let tills = 0
+    await eventually(async () => {
+      await pay(`till-${++tills}`)
+      await node.query('tills', 'count')
+      return !isStored(`till-${tills}`)
+    }, 'an answer has a till that the file lacks')
+    t.match(await node.deleteAggregate('till', `till-${tills}`, { timeoutMs: 60_000 }), { isDeleted: true })
+    t.ok(isStored(`till-${tills}`), 'a crash cannot take the row back')
+  } finally {
+    isLoading = false
+    await Promise.all(load)
+  }
+})
