@@ -95,7 +95,7 @@ export function createCheckCommand({ io, setExitCode }: CommandContext): Command
       const restoreHeap = keepYoungHeapSmall()
       try {
         source = await (flags.backup === undefined
-          ? openNode(io, flags)
+          ? openNode(io, flags, progress)
           : openBackup(io, flags.backup, flags, progress))
         const openKeys =
           flags.keys === undefined ? source.openKeys : keysOfCopy(await openLocation(flags.keys, progress))
@@ -160,7 +160,7 @@ async function openBackup(
 }
 
 /** Reads from the running node, or from its data directory if it is not running. */
-async function openNode(io: Io, flags: CheckFlags): Promise<Source> {
+async function openNode(io: Io, flags: CheckFlags, progress: ReadProgress): Promise<Source> {
   if (flags.at !== undefined || flags.cluster !== undefined)
     throw new GlynError('INVALID_ARGUMENT', '--at and --cluster need an archive. Name it with --backup.')
   const client = await openControlClient(io, flags)
@@ -174,6 +174,8 @@ async function openNode(io: Io, flags: CheckFlags): Promise<Source> {
       } catch (error) {
         if (!isLocal || !hasCode(error, 'NODE_NOT_RUNNING')) throw error
         isStopped = true
+        // A copy of a project may have a stale copy of its data.
+        progress.warn(`no node runs on ${directory}, so its database is checked`)
         return await fromDataDirectory(directory)(reading)
       }
     },

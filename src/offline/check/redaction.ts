@@ -16,7 +16,8 @@ const standardWords = `a access actions allowed already an and are argument arra
   were what which with answer model wrote after cancel code fit instance migration new nothing sends stateschema stored
   timer timers version match field option did you mean remove begin name _ keep without since event
   asks await awaits but calls code differ every fetch finished flow follows for get instead into move nobody part recorded
-  rejected repeat replay run send something step that there this threw wait would as`
+  rejected repeat replay run send something step that there this threw wait would as
+  build changes false forbids frozenstate`
 
 export interface Redaction {
   /** Whether the operator has asked for values. */

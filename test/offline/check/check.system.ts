@@ -269,7 +269,7 @@ t.test('with one partition, any change of `grouped` passes', async t => {
   t.equal((await check(grouped("'store'"), `--backup ${backup}`)).code, 0, 'with a backup')
   await runCli(folder, ['restore', backup, '--data-dir', 'restored'])
   const flags = ['--config', write(grouped("'store'")), '--data-dir', 'restored', '--accept', 'unchecked']
-  t.equal((await runCli(folder, ['check', ...flags])).code, 0, 'with a restored directory')
+  t.match(await runCli(folder, ['check', ...flags]), { code: 0, err: /no node runs on \S*restored, so its/ })
   for (const value of ["'store'", 'true', 'false']) t.equal((await check(grouped(value))).code, 0, value)
 })
 

@@ -1,6 +1,6 @@
 // `check` says which rows and which aggregates a release changes.
 import t from 'tap'
-import { edited, runShop, shop } from './shop.ts'
+import { edited, runShop, shop, textsOf } from './shop.ts'
 
 const doubled = ['queries', 'data.cents', "id === 'o-2' ? 2 * data.cents : data.cents"] as const
 const change = {
@@ -116,4 +116,17 @@ t.test('it lists the first thousand aggregates whose state differs', async t => 
   t.strictSame(await aggregatesOf(5710), { count: 2, ids: ['o-1001', 'o-1002'] })
   const all = await aggregatesOf(0)
   t.same([all.count, all.ids.length], [1002, 1000])
+})
+
+t.test('the message about a mutated state is not redacted', async t => {
+  const { check } = await runShop(t)
+  const mutating = edited(
+    shop,
+    ['aggregates', 'events:', 'frozenState: true, events:'],
+    ['aggregates', '{ total: event.data.cents }', '(state.total = event.data.cents, state)'],
+  )
+  t.match(
+    textsOf(await check(mutating), 'failed').join(),
+    'the code changes "total" in the state, which frozenState forbids. Build a new object or array instead, or set frozenState: false',
+  )
 })
