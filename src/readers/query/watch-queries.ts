@@ -1,5 +1,5 @@
 // Watches the query folder of a running node, and keeps the running queries in sync with its files.
-import { basename } from 'node:path'
+import { basename, resolve } from 'node:path'
 import type { Clock } from '../../core/clock.ts'
 import type { Log } from '../../core/log.ts'
 import { type FailedFile, type IgnoredFile, stemOf, whyExcluded } from '../../plugin/plugin-files.ts'
@@ -34,7 +34,9 @@ export function watchQueries(init: {
     for (const { file, why } of now.ignored) {
       // Tests and files that start with . or _ are ignored on purpose, so they are not logged.
       if (whyExcluded(basename(file)) !== null || ignored.some(one => one.file === file)) continue
-      log.info({ file }, `${basename(file)} in the query folder is not a query: ${why}`)
+      const isFolder = file === resolve(init.directory)
+      const what = isFolder ? 'there are no queries' : `${basename(file)} in the query folder is not a query`
+      log.info({ file }, `${what}: ${why}`)
     }
     failed = now.failed
     ignored = now.ignored
