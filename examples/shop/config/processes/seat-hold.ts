@@ -10,6 +10,8 @@ export default defineProcess({
   },
   correlate: event => event.aggregate.id,
   emptyState: {},
+  // An order that is paid or expired needs no new timer.
+  harmlessAfterEnd: { events: ['PaymentFailed'] },
   react(_state, event) {
     if (event.type === 'PaymentRecorded' || event.type === 'HoldExpired') return [end()]
     // The order ignores the timer during a payment, so a failed payment sets the timer again.
