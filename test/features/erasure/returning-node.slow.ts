@@ -23,7 +23,10 @@ async function startScene(t, world, { fields = {}, beforeLeaving = async (_a, _b
     queries: [peopleQuery({ ...onlyPayments, ...fields, ...own })],
     partitions: 1,
   })
-  const startB = (own = {}) => world.start('b', optionsWith({ before, ...own }), {}, ports)
+  const startB = (own = {}, queriesWith = queries => queries) => {
+    const options = optionsWith({ before, ...own })
+    return world.start('b', { ...options, queries: queriesWith(options.queries) }, {}, ports)
+  }
   const a = await world.start('a', optionsWith({}))
   const b = await startB()
   for (const id of ['ann', 'bob']) await pay(a, id)
@@ -62,6 +65,33 @@ test('a node that stops between joining and its check makes the check at its nex
   await world.advance(5000)
   await world.stop('b')
   await t.rejects((await scene.startB()).query('people', 'names', {}, brief), withheld)
+})
+
+for (const hasChecked of [false, true])
+  test(`a start without the query skips no check, ${hasChecked ? 'after' : 'before'} the first`, async (t, world) => {
+    const scene = await startScene(t, world)
+    t.match(await scene.a.forget('ann'), { complete: true })
+    scene.isSlow = true
+    if (hasChecked) {
+      await t.rejects((await scene.startB()).query('people', 'names', {}, brief), withheld)
+      await world.stop('b')
+    }
+    await scene.startB({}, () => [])
+    await world.advance(3000)
+    await world.stop('b')
+    await t.rejects((await scene.startB()).query('people', 'names', {}, brief), withheld)
+  })
+
+test('a read model that has passed is not checked again, although another query never opens', async (t, world) => {
+  const scene = await startScene(t, world)
+  await scene.a.forget('ann')
+  const broken = peopleQuery({ name: 'broken', init: db => db.exec('no SQL') })
+  const startB = () => scene.startB({}, queries => [...queries, broken])
+  t.same(await ask(await startB(), 'names', { timeoutMs: 30_000 }), ['former', 'bob'])
+  scene.isSlow = true
+  t.match(await scene.a.forget('bob'), { complete: false })
+  world.kill('b')
+  t.same(await (await startB()).query('people', 'names', {}, brief), ['former', 'bob'])
 })
 
 test('another copy answers for a placed query', async (t, world) => {

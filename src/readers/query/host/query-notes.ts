@@ -12,6 +12,8 @@ export interface ReadModelOrigin {
   readonly rebuiltBy?: 'node' | 'operator' | undefined
   /** The wall time before which the node starts no further rebuild of its own. See `due-rebuilds.ts`. */
   readonly restsUntilMs?: number
+  /** The return of the node for which the read model has passed `returning-check.ts`. */
+  readonly checkedReturn?: string | undefined
 }
 
 export interface QueryNotes {
@@ -56,7 +58,7 @@ export function openQueryNotes(folder: string | null): QueryNotes {
         [...retired].map(([name, timeMs]) => [name, new Date(timeMs).toISOString()]),
       ),
       origins: Object.fromEntries(
-        [...origins].filter(([, { owner, rebuiltBy }]) => (owner ?? rebuiltBy) !== undefined),
+        [...origins].filter(([, one]) => (one.owner ?? one.rebuiltBy ?? one.checkedReturn) !== undefined),
       ),
     }
     writeFileSync(`${path}.new`, `${JSON.stringify(content, null, 2)}\n`, { flush: true })

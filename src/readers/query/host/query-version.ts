@@ -33,8 +33,10 @@ export interface DueRebuildSettings {
 
 /** What `returning-check.ts` needs from a node. */
 export interface Membership {
-  /** Whether subjects may have been forgotten while this node was no member. */
-  readonly isReturning: boolean
+  /** Identifies the node's last return as a new member. */
+  readonly lastReturn: string | undefined
+  /** Whether subjects may have been forgotten before that. */
+  readonly hasErasures: boolean
   isServedElsewhere(query: string, keys: readonly string[]): Promise<boolean>
 }
 

@@ -2,6 +2,7 @@
 //
 // With the log in a database, a node that is down leaves the cluster, and `forget` no longer waits for it. The node returns
 // as a new member, but with its old read models. Their questions wait until they are known to be clean, or are rebuilt.
+// Each read model has its own note of that, because its query may be absent or broken at the first start.
 import type { Clock } from '../../../core/clock.ts'
 import { isGlynError } from '../../../core/errors.ts'
 import { decodeJson } from '../../../core/json/json.ts'
@@ -13,14 +14,17 @@ const pollIntervalMs = 2000
 
 export interface ReturningCheckInit {
   readonly clock: Clock
-  /** Whether the node has returned as a new member, at this start or at one that has not finished its checks. */
+  /** Whether the read model has yet to pass this check since the node's last return. */
   isReturning(): boolean
   serving(): QuerySupervisor
+  /** Whether another version may take over. Its build may have begun before the node left. */
+  isChanging(): boolean
   /** Whether the rebuild needs an operator. */
   isBlocked(): boolean
   /** Whether another member answers with the data of all these keys, which shows that `forget` has not succeeded. */
   isServedElsewhere(keys: readonly string[]): Promise<boolean>
   onDecided(isWithheld: boolean): void
+  onDone(): void
 }
 
 /** Returns the erased keys whose personal fields a read model holds. The answer follows the runner's check of all destroyed keys. */
@@ -33,10 +37,12 @@ export class ReturningCheck {
   #state: 'unchecked' | 'withheld' | 'done' = 'unchecked'
   /** The version that was checked last, or is being checked. */
   #checked: QuerySupervisor | undefined
+  /** The version that may answer, while the next one still needs its own check. */
+  #clean: QuerySupervisor | undefined
   /** A build since the return. Unless it has resumed an older file, what it holds was erased later, and `forget` waits for this node again. */
   #fresh: QuerySupervisor | undefined
-  /** The keys that the first check has found. A resumed build may hold them too. */
-  #missed: ReadonlySet<string> | undefined
+  /** The keys that the first check of an older version has found. A resumed build may hold them too. */
+  #missed: { readonly version: QuerySupervisor; readonly keys: ReadonlySet<string> } | undefined
   #isClosed = false
 
   constructor(init: ReturningCheckInit) {
@@ -56,7 +62,8 @@ export class ReturningCheck {
   reason(): string | null {
     if (this.#state === 'withheld')
       return 'it holds personal data that was erased while this node was no member'
-    const isOpen = this.#state === 'unchecked' && this.#init.isReturning()
+    const isOpen =
+      this.#state === 'unchecked' && this.#init.isReturning() && this.#clean !== this.#init.serving()
     return isOpen
       ? 'it is being checked for personal data that was erased while this node was no member'
       : null
@@ -69,10 +76,12 @@ export class ReturningCheck {
   /** Call this when a version has changed its state. */
   notice(): void {
     const version = this.#init.serving()
-    if (this.#state === 'done' || this.#checked === version || !version.isOpen()) return
-    this.#checked = version
-    if (this.reason() === null) this.#state = 'done'
-    else void this.#check(version)
+    if (this.#state === 'done' || !version.isOpen()) return
+    if (this.reason() === null) this.#finishUnlessChanging()
+    else if (this.#checked !== version) {
+      this.#checked = version
+      void this.#check(version)
+    }
   }
 
   close(): void {
@@ -83,24 +92,34 @@ export class ReturningCheck {
   async #check(version: QuerySupervisor): Promise<void> {
     try {
       const keys = await erasedKeysIn(version, askTimeoutMs)
-      this.#missed ??= new Set(keys)
+      if (this.#missed === undefined || (version !== this.#missed.version && version !== this.#fresh))
+        this.#missed = { version, keys: new Set(keys) }
       // With `hasNext`, its thread has failed to replace the old file.
       const isReplaced = version === this.#fresh && !version.reports.hasNext
-      const isClean = keys.length === 0 || (isReplaced && this.#missed.isDisjointFrom(new Set(keys)))
-      this.#decide(isClean ? 'done' : 'withheld')
+      const isClean = keys.length === 0 || (isReplaced && this.#missed.keys.isDisjointFrom(new Set(keys)))
+      this.#decide(version, isClean)
       // If every member waited for an operator, restarts would take the query out of service for nothing.
       if (!isClean && this.#init.isBlocked() && (await this.#init.isServedElsewhere(keys)))
-        this.#decide('done')
+        this.#decide(version, true)
     } catch (error) {
       // The status of the query says why it does not answer.
       if (!isGlynError(error)) throw error
     }
-    if (this.#state !== 'done' && !this.#isClosed) this.#alarm.within(pollIntervalMs)
+    if (!this.#isClosed && this.reason() !== null) this.#alarm.within(pollIntervalMs)
   }
 
-  #decide(state: 'withheld' | 'done'): void {
-    if (this.#isClosed || this.#state === 'done' || this.#state === state) return
-    this.#state = state
-    this.#init.onDecided(state === 'withheld')
+  #decide(version: QuerySupervisor, mayAnswer: boolean): void {
+    if (this.#isClosed || this.reason() === null || version !== this.#init.serving()) return
+    if (!mayAnswer && this.#state === 'withheld') return
+    this.#state = mayAnswer ? 'unchecked' : 'withheld'
+    this.#clean = mayAnswer ? version : undefined
+    if (mayAnswer) this.#finishUnlessChanging()
+    this.#init.onDecided(!mayAnswer)
+  }
+
+  #finishUnlessChanging(): void {
+    if (this.#init.isReturning() && this.#init.isChanging()) return
+    this.#state = 'done'
+    this.#init.onDone()
   }
 }
