@@ -14,6 +14,7 @@ import {
 } from './derived-subjects.ts'
 import type { Deadline } from './early-keys.ts'
 import type { KeyExchange } from './key-exchange.ts'
+import { pageMax } from './key-pages.ts'
 import { type MemberMethodNeeds, serveToMembers } from './member-methods.ts'
 
 const pollIntervalMs = 250
@@ -87,10 +88,17 @@ export function createDerivedErasure(init: DerivedErasureInit): DerivedErasure {
     deadline: Deadline,
   ): Promise<ReadonlyMap<string, string>> {
     const kept = new Map<string, string>()
-    const distinct = [...new Set(subjects)]
-    for (let at = 0; at < distinct.length; at += subjectsPerCall) {
+    const { erased = [], open = [] } = Object.groupBy(new Set(subjects), subject =>
+      store.isForgotten(subject) ? 'erased' : 'open',
+    )
+    // An earlier attempt may not have reached every member.
+    for (let at = 0; at < erased.length; at += pageMax) {
       deadline.signal?.throwIfAborted()
-      const page = distinct.slice(at, at + subjectsPerCall)
+      await askAll(destroy, erased.slice(at, at + pageMax), deadline)
+    }
+    for (let at = 0; at < open.length; at += subjectsPerCall) {
+      deadline.signal?.throwIfAborted()
+      const page = open.slice(at, at + subjectsPerCall)
       for (const { subject, why } of (await askAll(retire, page, deadline)).flat()) kept.set(subject, why)
       const unneeded = page.filter(subject => !kept.has(subject))
       if (unneeded.length > 0) await askAll(destroy, unneeded, deadline)
@@ -104,7 +112,8 @@ export function createDerivedErasure(init: DerivedErasureInit): DerivedErasure {
     { timeoutMs, signal: outer }: Deadline,
   ): Promise<readonly string[]> {
     const work = async (signal: AbortSignal) => {
-      const deadline = { timeoutMs: Math.min(askMsMax, timeoutMs), signal }
+      // A call gets less time than all of them, so that a stuck member is named.
+      const deadline = { timeoutMs: Math.min(askMsMax, Math.ceil(timeoutMs * 0.75)), signal }
       return await erase((await askAll(listLinked, reference, deadline)).flat(), deadline)
     }
     const late = () => new GlynError('TIMEOUT', 'the time has run out. Check again with --status')

@@ -74,6 +74,7 @@ export function createErasureApi(
     async here(reference, timeoutMs) {
       const keys = needs.keys.keysOf(reference).filter(key => !isLink(key))
       const lines = await listLocalRemainingCopies({
+        clock,
         timeoutMs,
         aggregates: keys.map(({ aggregate }) => aggregate),
         early: keys.filter(isEarly).map(({ aggregate }) => aggregate),

@@ -23,7 +23,7 @@ import { readsType } from '../../readers/reader.ts'
 import type { QueryReader, ReaderView } from '../../readers/reader-view.ts'
 import type { PartitionEngine } from '../../replication/partition-engine.ts'
 import type { LocalStore } from '../../store/store.ts'
-import { withHardDeadline } from '../../time/waiting.ts'
+import { withHardDeadline, within } from '../../time/waiting.ts'
 
 /** The members get this long even if the keys have used up the caller's time. It fits into the grace period of clients. */
 const askMsMin = 400
@@ -35,6 +35,7 @@ const queriesShare = 0.5
 const consumersShare = 0.2
 
 interface Sources {
+  readonly clock: Clock
   readonly timeoutMs: number
   /** The aggregates for which the subject has keys. */
   readonly aggregates: readonly AggregateKey[]
@@ -87,6 +88,7 @@ export async function findEndedAggregates(
 
 /** Returns one line per remaining copy on this node. The list is empty if nothing was encrypted for the subject. */
 export async function listLocalRemainingCopies({
+  clock,
   timeoutMs,
   aggregates,
   early,
@@ -147,8 +149,15 @@ export async function listLocalRemainingCopies({
         `${describeKind(reaction)} ${name}: data that it sent to other systems${receivesForgotten({ filter }) ? '' : `; it is not notified, because its filter excludes ${forgottenEventType}`}`,
       )
   }
-  const consumers = await readers.reportedConsumers({ timeoutMs: Math.ceil(timeoutMs * consumersShare) })
-  for (const { name, filter } of consumers)
+  const consumersMs = Math.ceil(timeoutMs * consumersShare)
+  const consumers = await within(
+    clock,
+    2 * consumersMs,
+    readers.reportedConsumers({ timeoutMs: consumersMs }),
+  )
+  if (consumers === undefined)
+    lines.push('consumers: the time to list them has run out. Check again with --status')
+  for (const { name, filter } of consumers ?? [])
     if (reads(filter))
       lines.push(
         `consumer ${name}: data that its workers keep${receivesForgotten({ filter }) ? '' : `; they are not notified, because its filter excludes ${forgottenEventType}`}`,

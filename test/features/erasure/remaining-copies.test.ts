@@ -2,10 +2,12 @@
 import t from 'tap'
 import { GlynError } from '../../../src/core/errors.ts'
 import { listLocalRemainingCopies } from '../../../src/features/erasure/remaining-copies.ts'
+import { createManualClock } from '../../mesh/manual-clock.ts'
 import { viewOver } from '../../support/reader-stubs.ts'
 
 const copiesWith = (sources: Parameters<typeof viewOver>[0]): Promise<string[]> =>
   listLocalRemainingCopies({
+    clock: createManualClock(),
     timeoutMs: 5000,
     aggregates: [{ type: 'customer', id: '1' }],
     early: [{ type: 'customer', id: '1' }],

@@ -197,3 +197,40 @@ t.test('forget and its status answer in time, although a run cannot be read', t 
     }
   }),
 )
+
+/** Starts three nodes, whose runs end after one step. */
+async function startGreeting(world, partitions: number) {
+  const process = onCustomers(({ data }, flow) => flow.step('greet', () => data.name))
+  const options = { aggregates, partitions, processes: [process] }
+  const node = await world.start('a', options)
+  for (const name of ['b', 'c']) await world.start(name, options)
+  await world.untilVoters(node, 3)
+  return node
+}
+
+t.test('a stuck member is named, and hides no copy that the others know', t =>
+  onVirtualTime(t, async world => {
+    const node = await startGreeting(world, 3)
+    await node.consumers.create('crm', {})
+    await register(node, 'o1')
+    await world.advance(20_000)
+    for (const name of ['a', 'b']) {
+      world.network.mute('c', name)
+      world.network.mute(name, 'c')
+    }
+    const { unfinishedWork, notReached } = await node.forget('o1', { timeoutMs: 2000 })
+    t.match(unfinishedWork, [/could not be checked: .*\bc\b/])
+    t.match(notReached.map(({ text }) => text).join('\n'), /^consumer.*^logs, traces/ms)
+  }),
+)
+
+t.test('the status of a finished erasure takes few round trips for many runs', t =>
+  onVirtualTime(t, async world => {
+    const node = await startGreeting(world, 1)
+    await Promise.all(Array.from({ length: 300 }, (_, at) => register(node, `o${at}`, { person: 'ann' })))
+    await world.advance(10_000)
+    t.match(await node.forget('ann', { timeoutMs: 60_000 }), { complete: true })
+    world.network.setFate(() => 100)
+    t.match(await node.forgetStatus('ann', { timeoutMs: 1200 }), { complete: true })
+  }),
+)
