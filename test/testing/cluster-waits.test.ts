@@ -1,6 +1,13 @@
 // The time that a test cluster skips passes for rate limits, timeouts, sleeps and, on request, all retries.
 import t, { type Test } from 'tap'
-import { after, defineAggregate, defineHandler, defineProcess, defineWorkflow } from '../../src/index.ts'
+import {
+  after,
+  defineAggregate,
+  defineHandler,
+  defineProcess,
+  defineQuery,
+  defineWorkflow,
+} from '../../src/index.ts'
 import { createTestCluster } from '../../src/testing/index.ts'
 import { charge, ids, order, pay, payAll, record, recordUnknown, seenBy } from '../readers/activity/orders.ts'
 import { captureFieldWarnings } from '../support/field-warnings.ts'
@@ -174,4 +181,24 @@ t.test('advance warns of a handler that is failing, and not of one that has reco
   await pay(cluster.nodes[0], 'o-2')
   await cluster.advance('2s')
   t.match(warnings, [/^handler mail is retrying: no route to the mail server/])
+})
+
+t.test('settle names the error of a query, and a query that has recovered causes no warning', async t => {
+  const warnings = captureFieldWarnings(t, 'GLYN_FAILING')
+  const failing = { is: true }
+  const paid = defineQuery({
+    name: 'paid',
+    init() {},
+    handle() {
+      if (failing.is) throw new Error('one hiccup')
+    },
+  })
+  await using cluster = await createTestCluster({ aggregates: [order], queries: [paid], nodes: 1 })
+  await pay(cluster.nodes[0], 'o-1')
+  await t.rejects(cluster.settle(), { message: /query paid has not caught up \(.*one hiccup/ })
+  failing.is = false
+  await cluster.settle()
+  await cluster.nodes[0].queries.pause('paid')
+  await cluster.advance('1s')
+  t.strictSame(warnings, [])
 })

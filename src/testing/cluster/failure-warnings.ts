@@ -4,6 +4,9 @@ import { describeKind } from '../../api/readers/describe-calls.ts'
 import type { NodeInternals } from '../../node/node-ports.ts'
 import type { VirtualWorld } from './virtual-world.ts'
 
+/** In any other state, `lastError` is that of a failure that is over. */
+const failingStates: readonly string[] = ['retrying', 'stopped', 'failed']
+
 /** Returns a function that warns once for each reader. */
 export function createFailureWarnings({ machines }: VirtualWorld): () => void {
   const warned = new Set<string>()
@@ -18,7 +21,7 @@ export function createFailureWarnings({ machines }: VirtualWorld): () => void {
 
 function* failuresOf({ parts, queries }: NodeInternals): Generator<readonly [what: string, why: string]> {
   for (const { facts, state, lastError } of parts.reactions.work())
-    if (state !== 'running' && lastError !== null)
+    if (failingStates.includes(state) && lastError !== null)
       yield [`${describeKind(facts)} ${facts.name} is ${state}`, lastError.message]
   for (const [name, workflow] of parts.reactions.workflows)
     for (const state of ['stopped', 'failing'] as const) {
@@ -26,5 +29,6 @@ function* failuresOf({ parts, queries }: NodeInternals): Generator<readonly [wha
       if (run !== undefined) yield [`workflow ${name} has a ${state} run`, `${run}: ${reason}`]
     }
   for (const { name, state, lastError } of queries.status())
-    if (state !== 'running' && lastError !== null) yield [`query ${name} is ${state}`, lastError.message]
+    if (failingStates.includes(state) && lastError !== null)
+      yield [`query ${name} is ${state}`, lastError.message]
 }

@@ -221,7 +221,7 @@ const hasWork = ({ state, lag }: { readonly state: string; readonly lag: number 
 
 function describe(kind: string, { name, lastError, version, activeVersion }: ReaderStatus): string {
   const why =
-    version === activeVersion
+    activeVersion === undefined || version === activeVersion
       ? lastError?.message
       : `this node has version ${version}, and version ${activeVersion} is active`
   return `${kind} ${name} has not caught up${why === undefined ? '' : ` (${why})`}`
