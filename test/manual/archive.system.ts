@@ -49,7 +49,7 @@ t.test('one node with an archive', async t => {
     await project.succeed(`${curl('archive/repair')} -X POST`)
     await damageIncrementWith(project.adapt('/mnt/archive'), 'acc-2')
     await follow(t, project, stepsOf(t.name))
-    await check(t, project, mentioned(t.name, 'backup verify'))
+    await check(t, project, mentioned(t.name, 'backup verify').replace('<url>', 'file:///mnt/archive'))
   })
 
   await t.test('docs/operate/archive.md: Stopping a cluster', async t => {
