@@ -18,7 +18,7 @@ import { probeSpeed } from './speed-probe.ts'
 const here = import.meta.dirname
 
 const usage = `  npm run bench                       runs all parts except the peers and the longest ones
-  npm run bench -- --readme           measures the README's table and its CPU times (about 9 minutes)
+  npm run bench -- --readme           measures the README's tables and their CPU times (about 10 minutes)
   npm run bench -- --manual           measures all tables of the manual (about 20 minutes, and at most 45 with repeats)
   npm run bench -- --only <part>      runs one part; can be repeated
   npm run bench -- --peers            adds Emmett, Restate and NATS JetStream, as --readme and --manual do
@@ -184,7 +184,9 @@ async function measureParts(): Promise<Report> {
       printProgress(`${title} …`)
       const startedMs = performance.now()
       try {
-        const output = await runPartProcess(runnable.get(part) as Part, settings, interruption.signal)
+        const one = runnable.get(part) as Part
+        const chosenCases = (isForPages ? one.publishedCases : undefined) ?? flags.case
+        const output = await runPartProcess(one, { ...settings, chosenCases }, interruption.signal)
         const seconds = Math.round((performance.now() - startedMs) / 1000)
         printProgress(`${title} took ${seconds} s`)
         return { part, round, seconds, ...output }

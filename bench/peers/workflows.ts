@@ -64,9 +64,9 @@ async function compareWithDbos(settings: BenchSettings, cleanUp: CleanUp): Promi
       })
     const { ours, theirs } = median(turns, turn => turn.ours / turn.theirs)
     const add = (label: string, figure: Figure) => rows.push(row('workflows', label, { [inFlightColumn(inFlight)]: figure }))
-    add('DBOS', plain(theirs))
-    add('one embedded node', plain(ours))
-    add('one embedded node ÷ DBOS', { ...plain(ours / theirs), ...bounds })
+    add('glyn-node, one node', plain(ours))
+    add('DBOS on PostgreSQL', plain(theirs))
+    add('glyn-node ÷ DBOS', { ...plain(ours / theirs), ...bounds })
   }
   return rows
 }

@@ -19,7 +19,7 @@ export const tableHeadings = {
   'log-failover': 'with the log in PostgreSQL, the leader of a partition',
   queries: 'queries',
   timers: 'waiting timers in a partition',
-  workflows: 'runs of three steps per second',
+  workflows: 'workflow runs per second',
   'workflow-loop': 'time of a step',
   'workflow-variants': 'runs of three steps per second, through the control socket',
   'workflow-gate': 'from the start of a node to the end of a new run',

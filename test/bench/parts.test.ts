@@ -24,6 +24,7 @@ t.test('the flags select parts', async t => {
     'restate',
     'nats',
     'nats-cluster',
+    'workflows',
     'failover',
   ])
   t.same(selected({ only: ['history', 'nats'] }), ['nats', 'history'])
@@ -34,18 +35,18 @@ t.test('the flags select parts', async t => {
     'restate',
     'nats',
     'nats-cluster',
+    'workflows',
     'overload',
     'log-throughput',
     'paired',
-    'workflows',
     'scale-out',
     'aged',
     'history',
   ])
   t.same(leftOut(selected({ peers: true })), [
+    'workflows',
     'overload',
     'paired',
-    'workflows',
     'scale-out',
     'aged',
     'history',
