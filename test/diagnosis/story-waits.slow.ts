@@ -4,7 +4,8 @@ import { summarizeStory, visibleStory } from '../../src/api/status/story-api.ts'
 import { describeWait, storyWait } from '../../src/api/status/story-waits.ts'
 import { GlynError } from '../../src/core/errors.ts'
 import { findWaits } from '../../src/diagnosis/story/find-waits.ts'
-import { createWorkReader } from '../../src/diagnosis/story/read-work.ts'
+import { createWorkReader, noLeader } from '../../src/diagnosis/story/read-work.ts'
+import { waitsOfRun } from '../../src/diagnosis/story/run-waits.ts'
 import {
   after,
   defineActivity,
@@ -338,6 +339,18 @@ t.test('a leader of the previous release, or one that does not answer, is named 
       { owner: { kind: 'partition', name: '1' }, state: 'unknown', reason },
     ])
   }
+})
+
+t.test('a finished run waits for nothing, even if its leader does not answer', async t => {
+  const { node, emit, endOf } = await start(t, {
+    processes: [workflow((_, flow) => flow.step('scan', () => 1))],
+  })
+  await emit('Placed')
+  await endOf()
+  const instance = { name: 'fulfil', stored: 'fulfil', id: 'o1' }
+  const steps = await node.loadEvents('glyn.process.fulfil', 'o1')
+  const sources = { partitionOf: () => 1, workOn: async () => noLeader }
+  t.match(await waitsOfRun(sources, instance, steps), { state: { status: 'finished' }, waits: [] })
 })
 
 t.test('an instance that cannot be read leaves the waits unknown, and not empty', async t => {

@@ -2,6 +2,7 @@
 import t from 'tap'
 import { silentLog } from '../../src/core/log.ts'
 import { createNodeShutdown } from '../../src/node/node-shutdown.ts'
+import { openDataDirectory } from '../../src/platform/data-directory.ts'
 
 t.test('everything is closed, last opened first, also when something fails', async t => {
   const closed: string[] = []
@@ -50,4 +51,11 @@ t.test('a start that something fatal has ended is over when everything is closed
   ending.fail(new Error('the disk is gone'))
   await ending.abortStart()
   t.ok(isClosed)
+})
+
+t.test('work that outlives a node without a disk gets neither events nor keys', async t => {
+  const { store, keys, close } = await openDataDirectory(null, silentLog)
+  await close()
+  t.throws(() => store.eventKinds(), { code: 'SHUTTING_DOWN' })
+  t.throws(() => keys.find('key'), { code: 'SHUTTING_DOWN' })
 })

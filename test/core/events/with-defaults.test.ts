@@ -268,6 +268,18 @@ t.test('a default of another type is named', async t => {
   })
 })
 
+t.test('an error in the toJSON of a default is reported, and does not leave the field missing', async t => {
+  const price = {
+    toJSON() {
+      throw new Error('no currency')
+    },
+  }
+  t.throws(() => written(inZod(z.any().default(() => price)), {}), {
+    code: 'AGGREGATE_FAILED',
+    message: /^account: the defaults of Deposited cannot be stored: .*no currency/,
+  })
+})
+
 const withFee = account({ amount: z.number(), fee: z.int().default(3) })
 
 t.test('the default is stored with a new event, so that a later default does not change history', t =>

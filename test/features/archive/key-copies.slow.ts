@@ -238,6 +238,26 @@ t.test('status names the keys of the old cluster while they can decrypt a forgot
   }),
 )
 
+t.test('a hung location of old keys is not searched again, because each call would block a thread', t =>
+  onVirtualTime(t, async world => {
+    const old = await world.start('old', withKeyCopy)
+    await note(old, 'ann')
+    await old.archive.sync()
+    world.kill('old')
+    await world.restore('new', locations)
+    const restored = await world.start('new', withKeyCopy)
+    await restored.forget('ann', { until: 'due' })
+    await world.advance(15_000)
+    const bucket = world.bucket(locations.keys)
+    // The cluster's own key copy lists only its own folder.
+    const isSearch = ({ operation, name }) => operation === 'list' && name === ''
+    bucket.calls = []
+    bucket.fault = call => isSearch(call) && 'hang-forever'
+    await world.advance(240_000)
+    t.equal(bucket.calls.filter(isSearch).length, 1)
+  }),
+)
+
 t.test('members with different key locations are a problem', t =>
   onVirtualTime(t, async world => {
     const a = await world.start('a', withKeyCopy)

@@ -40,3 +40,19 @@ t.test('a version that takes over is checked too, and so is a rebuild that resum
   check.rebuilds(rebuilt)
   t.same([await takeOver(rebuilt), query.isDone], [null, true])
 })
+
+t.test('a check that is closed while it waits for an answer leaves no timer to delay the exit', async t => {
+  const clock = createManualClock()
+  const timers = t.capture(clock, 'after', clock.after)
+  const version = versionWith('ann')
+  const check = new ReturningCheck({
+    clock,
+    isReturning: () => true,
+    serving: () => version,
+    isBlocked: () => false,
+  })
+  check.notice()
+  check.close()
+  await clock.advance(1)
+  t.same(timers(), [])
+})

@@ -297,6 +297,9 @@ t.test('a replay whose steps have other numbers repeats nothing, and loses no ne
   await runCluster(t, first, payout(react, replaying), async (world, node) => {
     await world.advance(8000)
     t.same(await creditsOf(node), [1, 100, 2, 3])
+    const { boxes } = await node.story('order/o-1')
+    const states = new Set(boxes.flatMap(({ commands = [] }) => commands.map(({ state }) => state)))
+    t.same([...states], ['done'], 'the story shows no skipped command as waiting')
   })
   await runCluster(t, first, payout(react, replaying), async (world, node) => {
     await pay(world, node, 4)

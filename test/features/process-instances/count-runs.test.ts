@@ -1,8 +1,10 @@
 // Each leader reports only its most common steps, and the sums are exact nevertheless.
 import t from 'tap'
 import { createRunCounts } from '../../../src/features/process-instances/count-runs.ts'
+import { createRunIndexes } from '../../../src/features/process-instances/run-indexes.ts'
 import { RunTable } from '../../../src/features/process-instances/run-table.ts'
 import { systemClock } from '../../../src/platform/system-clock.ts'
+import { createManualClock } from '../../mesh/manual-clock.ts'
 
 t.test('a step that is rare on one leader counts in full', async t => {
   const items = Array.from({ length: 150 }, (_, at) => `item ${at}`)
@@ -27,4 +29,24 @@ t.test('a step that is rare on one leader counts in full', async t => {
   const { runs } = await count('fulfil', { timeoutMs: 60_000 })
   t.strictSame([runs.steps[0], runs.steps.length], [{ step: 'pay', runs: 3, failing: 0 }, 100])
   t.strictSame([runs.statuses.running, runs.hasMoreSteps], [153, true])
+})
+
+t.test('an index shares the thread with commands while it lists the ids of removed runs', async t => {
+  const calls = []
+  const pages = [['a'], ['b'], []]
+  const closed = new AbortController()
+  t.teardown(() => closed.abort())
+  const useIndex = createRunIndexes({
+    clock: createManualClock(),
+    closed: closed.signal,
+    readBudget: { nextPage: async () => calls.push('budget') },
+    store: {
+      aggregates({ type }) {
+        calls.push('list')
+        return pages.shift().map(id => ({ type, id, sequence: 0 }))
+      },
+    },
+  })
+  await useIndex('fulfil', new Map([[1, 0]]), () => {})
+  t.match(calls.join(' '), /^(budget list ?){3}/)
 })

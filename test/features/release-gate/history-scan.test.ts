@@ -1,4 +1,4 @@
-// The pace of the scan that a changed declaration causes.
+// The extent and the pace of the scan that a changed declaration causes.
 import t from 'tap'
 import { declarationOf } from '../../../src/features/release-gate/hash-declaration.ts'
 import { HistoryScan } from '../../../src/features/release-gate/history-scan.ts'
@@ -36,4 +36,16 @@ t.test('only a pass for which a command waits goes ahead of the read budget', as
   scan.isAwaited = true
   t.strictSame(await readFivePages(), { events: 5, budgeted: 0 })
   t.strictSame(await readFivePages(), { events: 10, budgeted: 5 })
+})
+
+t.test('a new list of events starts no scan of the types that have no schema', async t => {
+  const declare = definition => declarationOf({ definition }, () => 'once')
+  const unlisted = { type: 'account' }
+  const listed = { ...unlisted, events: ['Deposited'] }
+  // This node cannot know which events the partitions of other nodes hold.
+  const needs = { store: { eventKinds: () => [] }, dataPartitions: () => [1], isLocal: () => false }
+  const typesToRead = definition =>
+    new HistoryScan(needs, { definition }, declare(definition), declare(unlisted)).typesToRead()
+  t.strictSame(typesToRead(listed), [])
+  t.strictSame(typesToRead({ ...listed, eventSchemas: inAmount.eventSchemas }), ['Deposited', 'Noted'])
 })

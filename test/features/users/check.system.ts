@@ -45,7 +45,7 @@ t.test('changed rules, and members that can be erased, are warnings', async t =>
 })
 
 t.test('a question that becomes public is reported with its free parameters', async t => {
-  const answer = `answer: { all: () => [], find: (db, { id }) => id, of: { parameters: z.object({ shop: z.string(), page: z.int() }), answer: (db, asked) => [asked] } }, init:`
+  const answer = `answer: { all: () => [], find: (db, { id }) => id, echo: (db, asked) => asked, of: { parameters: z.object({ shop: z.string(), page: z.int() }), answer: (db, asked) => [asked] } }, init:`
   const granting = (...grants: readonly string[]) => ({
     ...shop,
     'queries/orders.js': `import { z } from 'glyn-node/zod'\n${shop['queries/orders.js'].replace('init:', answer)}`,
@@ -66,6 +66,7 @@ t.test('a question that becomes public is reported with its free parameters', as
       "'of', { shop: allow.anyValue, page: 1 }",
       "'all'",
       "'find'",
+      "'echo', { text: allow.anyValue }",
       "'al'",
     ),
   )
@@ -77,6 +78,8 @@ t.test('a question that becomes public is reported with its free parameters', as
     'file users.js: orders.find becomes public. Free parameters: none',
     'file users.js: orders.find refuses visitors who pass id, which its grant does not name',
     "file users.js: orders.find has no schema, so a visitor's parameters can make it throw",
+    'file users.js: orders.echo becomes public. Free parameters: text',
+    "file users.js: orders.echo has no schema, so a visitor's parameters can make it throw",
     'file users.js: `public` lists orders.al, but this release has no such question',
   ])
 })

@@ -40,6 +40,43 @@ t.test('a call that goes on after its leadership is ended, and blamed on no othe
   t.match(thread.lastError(), { message: /an interrupted call did not return/ })
 })
 
+t.test(
+  'an event that is too deep for a structured clone is delivered, as are the others of its batch',
+  async t => {
+    const directory = t.testdir({
+      'depth.ts': `export default {
+  name: 'depth',
+  handle({ data }) {
+    let levels = 0
+    for (let part = data; part !== undefined; part = part[0]) levels += 1
+    throw new Error(levels + ' levels')
+  },
+}`,
+    })
+    const [plugin] = (await listPluginFiles(directory)).files
+    const thread = createHandlerThread({
+      plugin,
+      clock: systemClock,
+      log: silentLog,
+      onLoaded() {},
+      onSent() {},
+    })
+    t.teardown(() => thread.close())
+    // Calls that wait for the thread share one message.
+    const calls = [1, 100_000, 2].map(levels => {
+      const event = {
+        id: `${levels}`,
+        metadata: {},
+        data: JSON.parse('['.repeat(levels) + ']'.repeat(levels)),
+      }
+      const handling = { event, idempotencyKey: event.id, attempt: 1 }
+      return thread.call(handling, new AbortController().signal).catch(({ message }) => message)
+    })
+    await thread.start()
+    t.match(await Promise.all(calls), [/^1 levels/, /^100000 levels/, /^2 levels/])
+  },
+)
+
 t.test('the node is told to which aggregates a handler in a thread sends commands', async t => {
   const outcome = { type: 'rejected', code: 'full', message: 'full', details: null, commandId: 'c' }
   const server = createServer((request, response) => {

@@ -179,7 +179,7 @@ for (const [change, source, expected, fields] of [
     t.strictSame(calls, ['a', 'b', 'c', expected])
   })
 
-for (const [change, source, reason] of [
+for (const [change, source, reason, before = deployed] of [
   [
     'adds an earlier step',
     `await step('new'); ${deployed}`,
@@ -195,6 +195,12 @@ for (const [change, source, reason] of [
     deployed.replace('await wait();', ''),
     /is at "Paid", but .* asks for "d" instead/,
   ],
+  [
+    'removes one of two finished steps with the same name',
+    deployed,
+    /is at "c#2", but the code does not get there/,
+    deployed.replace('await wait();', "await flow.step('c', () => {}); await wait();"),
+  ],
 ])
   t.test(`a release that ${change} is refused, calls nothing, and is rolled back`, t =>
     onVirtualTime(t, async world => {
@@ -205,7 +211,7 @@ for (const [change, source, reason] of [
         await world.advance(3000)
         return node
       }
-      await callsOf(await start(withSteps(deployed, calls))).emit('Placed')
+      await callsOf(await start(withSteps(before, calls))).emit('Placed')
       await world.advance(3000)
       const refused = await start(withSteps(source, calls))
       await callsOf(refused).emit('Paid')
@@ -222,7 +228,7 @@ for (const [change, source, reason] of [
       const accepted = await start(withSteps(source, calls), { acceptMisfits })
       await world.advance(10_000)
       t.match(await callsOf(accepted).stateOf(), { status: 'stopped', reason })
-      t.match(await callsOf(await start(withSteps(deployed, calls))).endOf(), { status: 'finished' })
+      t.match(await callsOf(await start(withSteps(before, calls))).endOf(), { status: 'finished' })
       t.strictSame(calls, ['a', 'b', 'c', 'd'])
     }),
   )

@@ -1,7 +1,8 @@
 // Steps and commands: what is called how often, and what the function receives.
 import t from 'tap'
 import { FlowError, PermanentError, RetryAfterError } from '../../../src/index.ts'
-import { callsOf, finished, order, startShop, stock, workflow } from './shop.ts'
+import { onVirtualTime } from '../../support/virtual-cluster.ts'
+import { aggregates, callsOf, finished, order, startShop, stock, workflow } from './shop.ts'
 
 const fail = (error: Error) => () => Promise.reject(error)
 const codeOf = promise =>
@@ -285,3 +286,17 @@ t.test('`steps` of the test cluster replaces a step by its name', async t => {
   t.strictSame(await endOf(), finished('L-o1'))
   await t.rejects(startShop(t, process, { steps: { fulfill: {} } }), { message: /fulfill.*allowed: fulfil/ })
 })
+
+t.test('a long run gets snapshots, so that a load need not read all its steps', t =>
+  onVirtualTime(t, async world => {
+    const process = workflow(async (_, flow) => {
+      for (let round = 0; round < 60; round += 1) await flow.step('count', () => round)
+      await flow.waitFor('Paid', { timeout: '1d' })
+    })
+    const node = await world.start('a', { aggregates, partitions: 1, processes: [process] })
+    await callsOf(node).emit('Placed')
+    await world.advance(3000)
+    const snapshot = world.diskOf('a').store.latestSnapshot({ type: 'glyn.process.fulfil', id: 'o1' })
+    t.ok(snapshot?.sequence >= 50)
+  }),
+)

@@ -1,7 +1,7 @@
 // The timeline of a run: each call with its times, attempts and result, within bounds.
 import t from 'tap'
 import { visibleTimeline } from '../../../src/api/status/run-timeline.ts'
-import { PermanentError } from '../../../src/index.ts'
+import { defineHandler, PermanentError } from '../../../src/index.ts'
 import { customer, startShop, stock, workflow } from './shop.ts'
 
 const secondsOf = ({ startedAt, endedAt }) =>
@@ -62,6 +62,18 @@ t.test('a scheduled run has a timeline, also after an operator has ended it', as
     calls: [{ state: 'abandoned' }],
     waits: { length: 0 },
   })
+})
+
+t.test('a renamed handler with the name of a workflow does not hide its runs', async t => {
+  const handlers = [defineHandler({ name: 'fulfil', formerly: 'mail', handle() {} })]
+  const { node, emit, endOf } = await startShop(
+    t,
+    workflow(async () => 'shipped'),
+    { handlers },
+  )
+  await emit('Placed')
+  await endOf()
+  t.match(await node.timeline('fulfil', 'o1'), { status: 'finished' })
 })
 
 t.test('the pages of a long run have each call once', async t => {
