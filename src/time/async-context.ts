@@ -9,12 +9,13 @@ const idKeys = Object.getOwnPropertySymbols(new AsyncResource('GlynContext')).fi
 
 /**
  * Node.js cannot list its storages, but a new resource keeps their state under symbols, beside its two ids. That state is
- * one frame, or with `--no-async-context-frame`, one store for each storage.
+ * one frame, or with `--no-async-context-frame`, one store for each storage. While a `destroy` hook is enabled, each resource
+ * also has an object of its own, under `destroyed`.
  */
 export function currentContext(): AsyncContext {
   const resource = new AsyncResource('GlynContext')
   return Object.getOwnPropertySymbols(resource)
-    .filter(key => !idKeys.includes(key))
+    .filter(key => !idKeys.includes(key) && key.description !== 'destroyed')
     .map(key => Reflect.get(resource, key) as unknown)
 }
 
