@@ -13,7 +13,7 @@ import type { EventEnvelope } from '../../core/events/event.ts'
 import { parseEventId } from '../../core/events/record.ts'
 import { type RefusedCommand, refusedKey } from '../../readers/dead-letters/refused-commands.ts'
 import { outputEntry, outputId, refusedId, renewedId } from '../../readers/process/derived-id.ts'
-import { hasOtherCause } from '../../readers/process/imported-ids.ts'
+import { mayBeOfOtherCommand } from '../../readers/process/imported-ids.ts'
 import {
   instanceType,
   processOf,
@@ -384,18 +384,21 @@ export async function buildStory(
     const results = await Promise.all(
       sends.map(async ({ aggregate }, ordinal) => {
         const id = ids[ordinal] ?? ''
-        let result = await sources.resultOf(aggregate, id)
-        if (result.type === 'accepted' && hasOtherCause(result.events[0], step.metadata)) {
+        const result = await sources.resultOf(aggregate, id)
+        // After an import, this may be the result of an imported command with the same id.
+        const isInDoubt = result.type === 'accepted' && mayBeOfOtherCommand(result.events[0], step.metadata)
+        if (isInDoubt) {
           const own = await sources.resultOf(aggregate, renewedId(id, step.metadata))
-          if (own.type !== 'unknown') result = own
+          if (own.type !== 'unknown') return own
         }
         // A run lists no commands.
-        if (result.type !== 'unknown' || box.calls !== undefined) return result
-        result = await listedResult(instance, { sequence, ordinal }, 1)
-        if (result.type === 'refused') failedOn.add(id)
-        return result.type === 'unknown' && hasEnded
-          ? await listedResult(instance, { sequence, ordinal }, 2)
-          : result
+        if ((result.type !== 'unknown' && !isInDoubt) || box.calls !== undefined) return result
+        let listed = await listedResult(instance, { sequence, ordinal }, 1)
+        const isFirstAttempt = listed.type === 'refused'
+        if (!isFirstAttempt && (hasEnded || isInDoubt))
+          listed = await listedResult(instance, { sequence, ordinal }, 2)
+        if (isFirstAttempt || isInDoubt) failedOn.add(id)
+        return listed.type === 'unknown' ? result : listed
       }),
     )
     const received = reacted.flatMap(({ data }) =>

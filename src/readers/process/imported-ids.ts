@@ -42,13 +42,16 @@ export const reasonToList = (outcome: Outcome) =>
   lacksEvents(outcome) ? mayRepeatRemoved : mayRepeatImported
 
 /** Whether the stored event of a command id has another cause than the command with this metadata. */
-export function hasOtherCause(
-  stored: { readonly metadata: Metadata } | undefined,
-  metadata: Metadata,
-): boolean {
+function hasOtherCause(stored: { readonly metadata: Metadata } | undefined, metadata: Metadata): boolean {
   const [theirs, own] = [causeOf(stored?.metadata ?? {}), causeOf(metadata)]
   return theirs !== '' && own !== '' && theirs !== own
 }
+
+/** Like `hasOtherCause`, and also true for a tombstone, which shows no cause. */
+export const mayBeOfOtherCommand = (
+  stored: { readonly type: string; readonly metadata: Metadata } | undefined,
+  metadata: Metadata,
+): boolean => stored?.type === removedEventType || hasOtherCause(stored, metadata)
 
 const lacksEvents = (outcome: Outcome): boolean =>
   outcome.type === 'accepted' && outcome.replayed && outcome.events.length === 0

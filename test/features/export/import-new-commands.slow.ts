@@ -121,6 +121,12 @@ const withCarry = { aggregates: [order, closing] }
 const amountsOf = async node => (await creditsOf(node)).filter(Boolean)
 const mayRepeat = [{ command: 'Credit', code: 'answered_before_import' }]
 
+/** Returns the states of the commands in the story of the order. */
+async function statesInStory(node) {
+  const { boxes } = await node.story('order/o-1')
+  return boxes.flatMap(({ commands = [] }) => commands).map(({ state }) => state)
+}
+
 /** Returns once the wallet's earlier events are removed. */
 async function closeBooks(world, node, waitMs = 90_000) {
   await node.execute('wallet', 'shop', { type: 'Close', data: {} })
@@ -161,6 +167,7 @@ for (const [kind, readers, replayed] of [
       const restarted = await world.start('a', { ...base, ...readers, ...withCarry })
       await world.advance(3000)
       t.same([await amountsOf(restarted), await restarted.processes.refused('payout')], [[2], []])
+      t.same(await statesInStory(restarted), ['done'])
       return restarted
     })
   })
@@ -180,6 +187,7 @@ for (const [kind, readers, replayed] of [
       await removed
       await world.advance(30_000)
       t.match(await node.processes.refused('payout'), mayRepeat)
+      t.same(await statesInStory(node), ['refused'])
       await node.processes.retryRefused('payout', { all: true })
       t.same([await amountsOf(node), await node.processes.refused('payout')], [[2], []])
     })
@@ -350,6 +358,7 @@ t.test('an operator decides whether a replayed schedule with again() repeats its
     await world.advance(6000)
     t.match(await node.processes.refused('payout'), [{ command: 'Credit', code: 'answered_before_import' }])
     t.same(await creditsOf(node), [9])
+    t.same(await statesInStory(node), ['refused'])
     await node.processes.retryRefused('payout', { all: true })
     t.same(await creditsOf(node), [9, 9])
   })
@@ -396,6 +405,7 @@ t.test('an operator decides whether a replaying activity repeats an imported com
     t.same(await creditsOf(node), [2, 3])
     const listed = await node.processes.refused('payout')
     t.match(listed, [{ code: 'answered_before_import' }, { code: 'answered_before_import' }])
+    t.same(await statesInStory(node), ['refused', 'refused'])
     await node.processes.retryRefused('payout', { of: listed[0].entry })
     t.same(await creditsOf(node), [2, 3, 1])
   })
