@@ -1,6 +1,6 @@
 // What the host reports about its queries and copies, and how it treats files that it cannot use.
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import t from 'tap'
 import { silentLog } from '../../../src/core/log.ts'
 import { isComplete } from '../../../src/readers/query/copy-state.ts'
@@ -93,6 +93,8 @@ t.test('stored code is used only if it can answer from a read model that it has 
     [false, 0, { formerly: 'missing' }],
     [false, 0, { fingerprint: { ...stored.fingerprint, version: 2 } }],
     [false, 1, { parts: [] }],
+    // The query was in another folder, and imported a file that is now in the place of one of its own.
+    [false, 1, { parts: [...stored.parts, { path: `../${basename(world.directory)}/sum.ts`, source: '' }] }],
   ]) {
     writeFileSync(path, JSON.stringify({ ...stored, ...fields }))
     const warn = t.captureFn(() => {})

@@ -179,6 +179,9 @@ function toVersion(content: Content, current: QueryPlugin): StoredVersion {
   const { name, formerly, imports } = content
   const ownFile = realCodePath(current.file)
   const base = dirname(ownFile)
+  const paths = new Set([...content.parts, ...(content.companions?.parts ?? [])].map(({ path }) => path))
+  if (new Set(paths.values().map(path => resolve(base, path))).size < paths.size)
+    throw new Error('the query has moved to a folder from which its earlier version imported files')
   const toUrl = ({ path, search }: RelativeUrl): string =>
     `${pathToFileURL(resolve(base, path)).href}${search}`
   const toPart = ({ path, source: encoded, ...rest }: StoredPart): CodePart => {
