@@ -41,6 +41,31 @@ t.test('a version that takes over is checked too, and so is a rebuild that resum
   t.same([await takeOver(rebuilt), query.isDone], [null, true])
 })
 
+t.test('if the file of a checked query defines an earlier query again, that one is checked too', async t => {
+  const clock = createManualClock()
+  const [customers, people] = [versionWith(), versionWith('ann')]
+  const passed = new Set()
+  let serving = customers
+  const check = new ReturningCheck({
+    clock,
+    isReturning: () => !passed.has(serving),
+    serving: () => serving,
+    isChanging: () => false,
+    isBlocked: () => false,
+    onDecided() {},
+    onDone: () => passed.add(serving),
+  })
+  check.notice()
+  await clock.advance(1)
+  t.same([check.reason(), passed.has(customers)], [null, true])
+  serving = people
+  t.match(check.reason(), /^it is being checked/)
+  check.notice()
+  await clock.advance(1)
+  t.match(check.reason(), /^it holds personal data/)
+  t.notOk(passed.has(people))
+})
+
 t.test('a check that is closed while it waits for an answer leaves no timer to delay the exit', async t => {
   const clock = createManualClock()
   const timers = t.capture(clock, 'after', clock.after)

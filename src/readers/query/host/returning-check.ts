@@ -2,7 +2,8 @@
 //
 // With the log in a database, a node that is down leaves the cluster, and `forget` no longer waits for it. The node returns
 // as a new member, but with its old read models. Their questions wait until they are known to be clean, or are rebuilt.
-// Each read model has its own note of that, because its query may be absent or broken at the first start.
+// Each read model has its own note of that, because its query may be absent or broken at the first start, and a file may come
+// to define another query.
 import type { Clock } from '../../../core/clock.ts'
 import { isGlynError } from '../../../core/errors.ts'
 import { decodeJson } from '../../../core/json/json.ts'
@@ -34,7 +35,7 @@ export const erasedKeysIn = async (version: QuerySupervisor, timeoutMs: number):
 export class ReturningCheck {
   readonly #init: ReturningCheckInit
   readonly #alarm: Alarm
-  #state: 'unchecked' | 'withheld' | 'done' = 'unchecked'
+  #isWithheld = false
   /** The version that was checked last, or is being checked. */
   #checked: QuerySupervisor | undefined
   /** The version that may answer, while the next one still needs its own check. */
@@ -55,15 +56,13 @@ export class ReturningCheck {
 
   /** Whether the read model is known to hold a person who may have been forgotten without this node. */
   get isWithheld(): boolean {
-    return this.#state === 'withheld'
+    return this.#isWithheld
   }
 
   /** Why questions must wait. Null if they need not. */
   reason(): string | null {
-    if (this.#state === 'withheld')
-      return 'it holds personal data that was erased while this node was no member'
-    const isOpen =
-      this.#state === 'unchecked' && this.#init.isReturning() && this.#clean !== this.#init.serving()
+    if (this.#isWithheld) return 'it holds personal data that was erased while this node was no member'
+    const isOpen = this.#init.isReturning() && this.#clean !== this.#init.serving()
     return isOpen
       ? 'it is being checked for personal data that was erased while this node was no member'
       : null
@@ -76,7 +75,7 @@ export class ReturningCheck {
   /** Call this when a version has changed its state. */
   notice(): void {
     const version = this.#init.serving()
-    if (this.#state === 'done' || !version.isOpen()) return
+    if (!version.isOpen()) return
     if (this.reason() === null) this.#finishUnlessChanging()
     else if (this.#checked !== version) {
       this.#checked = version
@@ -110,8 +109,8 @@ export class ReturningCheck {
 
   #decide(version: QuerySupervisor, mayAnswer: boolean): void {
     if (this.#isClosed || this.reason() === null || version !== this.#init.serving()) return
-    if (!mayAnswer && this.#state === 'withheld') return
-    this.#state = mayAnswer ? 'unchecked' : 'withheld'
+    if (!mayAnswer && this.#isWithheld) return
+    this.#isWithheld = !mayAnswer
     this.#clean = mayAnswer ? version : undefined
     if (mayAnswer) this.#finishUnlessChanging()
     this.#init.onDecided(!mayAnswer)
@@ -119,7 +118,6 @@ export class ReturningCheck {
 
   #finishUnlessChanging(): void {
     if (this.#init.isReturning() && this.#init.isChanging()) return
-    this.#state = 'done'
     this.#init.onDone()
   }
 }
