@@ -55,6 +55,7 @@ export const excludedTests: Readonly<Record<string, readonly (readonly [file: st
       ['features/queries/building', 'a ready node with the role query'],
       ['node/unloaded-files', 'if all nodes have the same broken file'],
       ['parity/five-defects', 'defect 1'],
+      ['readers/workflow/personal', 'forget and its status answer in time'],
     ],
   'They expect a removed node to be refused, or to keep its name. Here it returns with a new identity.': [
     ['cluster/decommission/leaving', 'replicas move away before the node leaves'],
