@@ -1,5 +1,5 @@
 // Checks that no answer is partial: a read model that answers has processed every entry that was committed before the
-// read model was created.
+// read model was created. A rebuild only has to reach the read model that it replaces, so it inherits that one's heads.
 
 import type { Database } from 'better-sqlite3'
 import { hasCode, isGlynError } from '../../../core/errors.ts'
@@ -27,14 +27,24 @@ export function withGapReport(query: AnyQuery, oracle: CommitOracle, partitions:
            from simulated_start left join glyn_checkpoint using (partition) where reached < committed`,
       )
       .all()
+  /** The heads of each read model that this process has opened, as SQL values. */
+  const headsOf = new Map<Database, string>()
   return {
     ...query,
     init(database: Database) {
-      const heads = Array.from({ length: partitions }, (_, at) => `(${at + 1}, ${oracle.log(at + 1).length})`)
+      const current = Array.from(
+        { length: partitions },
+        (_, at) => `(${at + 1}, ${oracle.log(at + 1).length})`,
+      )
+      const inherited = headsOf.entries().find(([other]) => other.open)?.[1]
       database.exec(
         `create table if not exists simulated_start (partition integer primary key, committed integer not null);
-         insert or ignore into simulated_start values ${heads.join(', ')}`,
+         insert or ignore into simulated_start values ${inherited ?? current.join(', ')}`,
       )
+      const stored = database.prepare(
+        `select group_concat(format('(%d, %d)', partition, committed)) from simulated_start`,
+      )
+      headsOf.set(database, stored.pluck().get() as string)
       query.init?.(database)
     },
     answer: { ...query.answer, [question]: findGaps },
